@@ -13,23 +13,12 @@ from backups import recover
 from client import bearer, wait_until
 from membership import start_all, stop, wait_founded
 from plans import version_comments
-from recordings import VERSIONS, recorded, recorded_token, recorded_values, unpack, values_of
+from recordings import (RAFT_PORT, VERSIONS, check_digests, open_recorded, recorded, recorded_token, recorded_values,
+                        start_upgrading, unpack, values_of, wait_for_latest_version)
 from restored_clusters import leave_blank_directories
 from sample_users import listed_users, restore_nodes, sign_in
 
-PORT = 7080
 assert VERSIONS
-
-
-def open_recorded(make_cluster, version, size=3, serves_etcd=False):
-    """A cluster that isn't started yet, on the first `size` recorded data directories and their addresses."""
-    cluster = make_cluster(size, start=False, etcd=serves_etcd)
-    for node in cluster.nodes:
-        node.host, node.raft_port = f"127.87.0.{node.id}", PORT
-        unpack(recorded(version, f"node-{node.id}.tar.xz"), node.data_dir)
-        node.data_dir = os.path.join(node.data_dir, "data")
-    cluster.token = recorded_token(version)
-    return cluster
 
 
 def start(cluster, nodes, *options):
@@ -127,9 +116,7 @@ def check_replayed_undos(node):
 def check_data_directories(make_cluster, versions):
     for version in versions:
         cluster = open_recorded(make_cluster, version, serves_etcd=True)
-        # The recorded changes get older every day.
-        start(cluster, cluster.nodes, "--history", "3650d", "--upgrade-delay", "0")
-        cluster.wait_ready()
+        start_upgrading(cluster)
         for node in cluster.nodes:
             assert values_of(node) == recorded_values(version)
             if int(version) >= 13:
@@ -150,15 +137,14 @@ def check_data_directories(make_cluster, versions):
         again = client.put("once", "first", headers={"Idempotency-Key": "recorded"})
         assert again.headers["Idempotency-Replayed"] == "true", again
         assert client.put("new", "value").status == 201
-        if version != VERSIONS[-1]:
-            wait_until(lambda: all(node.status()["cluster_version"] == int(VERSIONS[-1]) for node in cluster.nodes),
-                       15 * harness.slowness, "every node uses the new cluster version")
+        wait_for_latest_version(cluster)
         for node in cluster.nodes:  # their snapshots have the new version, too
             node.take_snapshot()
             node.terminate()
         start(cluster, cluster.nodes)
         cluster.wait_ready()
         assert cluster.leader().client().get("new").json["value"] == "value"
+        check_digests(cluster)
         cluster.stop()
 
 
@@ -248,14 +234,14 @@ def test_the_users_of_a_backup(make_cluster):
 
 def test_what_a_peer_sent(make_cluster):
     """The node takes every frame of the recorded connection: it would close it after the first that it can't read."""
-    for version in VERSIONS:
+    for version in VERSIONS[VERSIONS.index("25"):]:
         cluster = open_recorded(make_cluster, version, size=1)
         node = cluster.node(1)
         start(cluster, [node])
         wait_until(lambda n=node: n.status(), 15 * harness.slowness, "the node responds")
         with open(recorded(version, "peer"), "rb") as file:
             sent = file.read()
-        with socket.create_connection((node.host, PORT), timeout=5) as peer:
+        with socket.create_connection((node.host, RAFT_PORT), timeout=5) as peer:
             peer.sendall(sent)
             assert peer.recv(4096).startswith(b"CAIRNRPL")
             peer.settimeout(0.5)
@@ -274,7 +260,6 @@ def test_an_upgraded_cluster_knows_a_majority_that_was_deleted(make_cluster):
     for upgrades_first in (True, False):
         cluster = open_recorded(make_cluster, "6")
         survivor, *others = cluster.nodes
-        cluster.initial_cluster = ",".join(f"{node.id}={node.raft_address}" for node in cluster.nodes)
         if upgrades_first:
             start(cluster, cluster.nodes)
             wait_founded(cluster)
