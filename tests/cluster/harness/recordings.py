@@ -114,7 +114,7 @@ def open_recorded(make_cluster, recording, size=3, serves_etcd=False):
 def start_upgrading(cluster):
     """Starts all nodes so that the cluster version rises at once, and the history keeps the aging recorded changes."""
     for node in cluster.nodes:
-        node.start("--history", "3650d", "--upgrade-delay", "0", told_the_cluster=False)
+        node.start("--history", "36500d", "--upgrade-delay", "0", told_the_cluster=False)
     cluster.wait_ready()
 
 
@@ -164,7 +164,8 @@ def verified_stores(node):
     result = run("verify", "--data-dir", node.data_dir, "--json", timeout=60.0)
     assert result.returncode == 0, result
     report = json.loads(result.stdout)
-    return {each.get("name", "default"): (each["last_index"], each["digest"]) for each in (report, *report.get("stores", []))}
+    parts = (report, *report.get("stores", []))
+    return {each.get("name", "default"): (each["last_index"], each["digest"]) for each in parts}
 
 
 def check_digests(cluster):
