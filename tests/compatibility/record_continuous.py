@@ -69,9 +69,8 @@ def change(store, step, version):
 
 
 class Recording:
-    def __init__(self, cluster):
-        self.cluster = cluster
-        self.version = cluster.leader().status()["cluster_version"]
+    def __init__(self, cluster, version):
+        self.cluster, self.version = cluster, version
         self.root = pathlib.Path(cluster.directory, "backups")
         self.changing = [Store(cluster, "default"), stores.create(cluster, "shop")]
         self.tokens = {"shop": cairn(cluster, "token", "create", "backups", "--backup", "--store", "shop").stdout.strip()}
@@ -146,8 +145,8 @@ def main():
     try:
         cluster.start().require_tokens()
         version = int(os.path.basename(os.path.normpath(arguments.directory)))
-        eventually(lambda: cluster.leader().status()["cluster_version"] == version, f"the cluster has version {version}")
-        recording = Recording(cluster)
+        recordings.wait_for_version(cluster, version)
+        recording = Recording(cluster, version)
         recording.run()
         recording.save(arguments.directory)
     finally:

@@ -26,8 +26,8 @@ ARRIVAL_S = 0.7  # for a message to reach a paused node, which can't confirm it
 
 
 class Recording:
-    def __init__(self, cluster, newer):
-        self.cluster, self.newer = cluster, newer
+    def __init__(self, cluster, version, newer):
+        self.cluster, self.version, self.newer = cluster, version, newer
         self.first, self.second, self.third = cluster.nodes
         self.default, self.shop = Store(cluster, "default"), stores.create(cluster, "shop")
         self.expected = {"acknowledged": {}, "undecided": {}}
@@ -109,9 +109,8 @@ class Recording:
 
     def delayed_upgrade(self):
         """All nodes ran the newer program, and waited for --upgrade-delay."""
-        version = self.first.status()["cluster_version"]
         self.restart_newer(*self.cluster.nodes)
-        assert self.first.status()["cluster_version"] == version
+        assert self.first.status()["cluster_version"] == self.version
 
     def rising_version(self):
         """`default` has the newer version. The store "shop" still has the old one, because it has lost its leader."""
@@ -178,8 +177,8 @@ def main():
     recordings.use_recorded_addresses(cluster, "crashed")
     try:
         cluster.start().require_tokens()
-        eventually(lambda: cluster.leader().status()["cluster_version"] == int(version), "the version has risen")
-        recording = Recording(cluster, arguments.newer)
+        recordings.wait_for_version(cluster, int(version))
+        recording = Recording(cluster, int(version), arguments.newer)
         getattr(recording, scenario.replace("-", "_"))()
         recording.kill()
         recordings.save_cluster(cluster, arguments.directory, recording.expected)

@@ -143,20 +143,24 @@ def format_of(path):
     return int.from_bytes(pathlib.Path(path).read_bytes().partition(b"CairnFSM")[2][:4], "little")
 
 
-def wait_for_latest_version(cluster):
-    """Takes snapshots, because only they show the version of a store other than `default`."""
+def wait_for_version(cluster, version):
+    """Takes snapshots, because only they show the version of each store, and in every release."""
     def has_risen(node):
         for store in all_stores(cluster):
             store.take_snapshot(node)
         newest = [max(pathlib.Path(directory, "snapshot").glob("snapshot-*"), default=None)
                   for directory in (node.data_dir, *stores.directories(node))]
-        return all(path and format_of(path) == latest for path in newest)
+        return all(path and format_of(path) == version for path in newest)
 
+    for node in cluster.nodes:
+        stores.eventually(lambda n=node: has_risen(n), f"every store has version {version} on node {node.id}")
+
+
+def wait_for_latest_version(cluster):
     latest = int(VERSIONS[-1])
     stores.eventually(lambda: all((node.status() or {}).get("cluster_version") == latest for node in cluster.nodes),
                       "every node uses the latest cluster version")
-    for node in cluster.nodes:
-        stores.eventually(lambda n=node: has_risen(n), f"every store has the latest version on node {node.id}")
+    wait_for_version(cluster, latest)
 
 
 def verified_stores(node):
