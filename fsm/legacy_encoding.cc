@@ -37,10 +37,6 @@ void add_ancestor(std::vector<std::uint64_t>& former_names, std::size_t count_ma
     former_names.insert(std::ranges::lower_bound(former_names, founding_id), founding_id);
 }
 
-std::string address_with_store_name(std::string_view name) {
-    return std::string(store_name_mark).append(name);
-}
-
 std::string store_name_in(std::string_view address) {
     const std::string_view name =
         address.starts_with(store_name_mark) ? address.substr(store_name_mark.size()) : "";

@@ -28,10 +28,8 @@ bool has_ancestor(const std::vector<std::uint64_t>& former_names, std::uint64_t 
 void add_ancestor(std::vector<std::uint64_t>& former_names, std::size_t count_max,
                   std::uint64_t founding_id);
 
-// Before cluster_backup_version, a store's name replaces the Raft address of the file's first
-// member, which no restore uses.
-std::string address_with_store_name(std::string_view name);
-// Returns an empty string for a real address.
+// In a backup of a format before cluster_backup_version, a store's name replaces the Raft address
+// of the first member. Returns that name, or an empty string for a real address.
 std::string store_name_in(std::string_view address);
 
 }  // namespace cairn::fsm::legacy

@@ -31,7 +31,6 @@ fsm_sources = files(
   'snapshot/pinned_state.cc',
   'snapshot/snapshot.cc',
   'snapshot/snapshot_comments.cc',
-  'snapshot/snapshot_downgrade.cc',
   'snapshot/snapshot_events.cc',
   'snapshot/snapshot_format.cc',
   'state_editor.cc',

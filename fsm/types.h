@@ -96,9 +96,6 @@ constexpr Version large_transactions_version = 25;
 constexpr Version comments_version = 25;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
-// The format of backups, unless a client asks for another. It stays behind latest_version, so that
-// earlier releases can restore them (snapshot_downgrade.h).
-constexpr Version default_backup_version = 20;
 
 using Index = std::uint64_t;
 // Identifies a token or a user in commands, logs and lists; never 0. A token's is made from its

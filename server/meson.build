@@ -46,7 +46,6 @@ history_sources = files(
   'history/file_writer.cc',
   'history/index_pages.cc',
   'history/orphan_files.cc',
-  'history/part_downgrade.cc',
   'history/read_cache.cc',
   'history/record.cc',
   'history/timeline.cc',

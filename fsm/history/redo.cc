@@ -37,7 +37,7 @@ Version Redo::version_of(const server::v1::Command& command) {
     return version;
 }
 
-// The full backup of an older client has an earlier version than its store had.
+// A full backup that an earlier release wrote can have a lower version than its store had.
 void Redo::require(Version version) {
     if (machine_.version_ >= stores_version) {
         machine_.version_ = std::max(machine_.version_, version);

@@ -20,15 +20,9 @@ std::string newer_version_text(Version version) {
            std::string(upgrade_advice);
 }
 
-SnapshotLoader SnapshotLoader::scanner() {
-    SnapshotLoader loader;
-    loader.only_scans_ = true;
-    return loader;
-}
-
 bool SnapshotLoader::feed(std::string_view bytes) {
     record_ = carried_;
-    while (failure_.text.empty() && !scanned_) {
+    while (failure_.text.empty()) {
         const std::size_t taken = std::min(bytes.size(), wanted_ - record_.size());
         if (carried_.empty()) {  // a record within `bytes` needs no copy
             record_ = {bytes.data() - record_.size(), record_.size() + taken};
@@ -242,7 +236,7 @@ void SnapshotLoader::on_tag() {
         record_[0] == snapshot::notes_tag) {
         return expect(snapshot::notes_head_bytes - 1, &SnapshotLoader::on_notes_head);
     }
-    if (next_.has_notes && !has_comment_ && record_[0] == snapshot::comment_tag) {
+    if (next_.has_notes && comment_.empty() && record_[0] == snapshot::comment_tag) {
         return expect(snapshot::comment_head_bytes - 1, &SnapshotLoader::on_comment_head);
     }
     if (has_notes && (next_.has_notes || values_left || past_.exists())) {
@@ -418,18 +412,10 @@ void SnapshotLoader::on_tokens() {
                (token->deadline_ns == 0 || token->deadline_ns > header_.time_ns);
     };
     if (!tokens || !std::ranges::all_of(tokens->tokens(), fits) ||
-        (!only_scans_ && !tokens->users().empty() && header_.version < users_version)) {
+        (!tokens->users().empty() && header_.version < users_version)) {
         return fail("invalid access tokens");
     }
     digest_.add(bytes);
-    if (only_scans_) {
-        Scanned& scanned = scanned_.emplace(bytes_taken_ - omitted_bytes_, digest_);
-        scanned.tokens_version = tokens->users().empty() ? 0 : users_version;
-        for (const Token* const token : tokens->tokens()) {
-            scanned.tokens_version = std::max(scanned.tokens_version, version_of_grants(*token));
-        }
-        return;
-    }
     machine_.tokens_ = std::make_shared<const TokenTable>(*std::move(tokens));
     tokens_left_ = false;
     wait_for_tag();
@@ -462,8 +448,9 @@ void SnapshotLoader::on_value() {
     if (record.is_older && value_.deadline_ns != 0) {
         return fail("an earlier version that expires");
     }
-    if (std::exchange(has_comment_, false) && header_.version >= comments_version) {
+    if (!comment_.empty()) {
         share_comment(record.notes.attribution, value_.index);
+        comment_.clear();
     }
     record.index = value_.index;
     record.deadline_ns = value_.deadline_ns;
@@ -488,9 +475,6 @@ void SnapshotLoader::on_value() {
         if (past_.add(std::move(version))) {
             return fail("too many versions of a value");
         }
-    } else if (only_scans_) {
-        past_ = {};
-        values_ += is_deletion ? 0 : 1;
     } else if (is_deletion) {
         DeletedValue deleted{last_name_, std::move(version), std::exchange(past_, {})};
         if (!deleted.past.exists()) {
@@ -534,7 +518,7 @@ void SnapshotLoader::on_outcome() {
     if (const Value* const value = snapshot::value_of(output)) {
         digest_.add_part(*value->bytes);
     }
-    if (!only_scans_ && !machine_.kept_.restore(outcome_.entry_index, std::move(kept))) {
+    if (!machine_.kept_.restore(outcome_.entry_index, std::move(kept))) {
         return fail("repeated idempotency key, or too many results");
     }
     ++outcomes_;

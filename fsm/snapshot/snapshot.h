@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -33,23 +32,6 @@ struct LoadFailure {
 
 class SnapshotLoader {
  public:
-    // A record that a scanner has passed over.
-    struct Omission {
-        std::uint64_t offset = 0;       // without the bytes of the earlier ones
-        std::uint64_t total_bytes = 0;  // with them
-    };
-    // What a snapshot has before its recent events.
-    struct Scanned {
-        std::uint64_t bytes = 0;  // without omitted comments
-        Digest digest;
-        Version tokens_version = 0;  // the first that has all of its grants
-    };
-    // Returns a loader that keeps no values, and stops after the tokens with scanned() set. If the
-    // header's version has no comments, it passes over their records, as if they weren't there.
-    static SnapshotLoader scanner();
-    const std::optional<Scanned>& scanned() const { return scanned_; }
-    std::deque<Omission>& omitted_comments() { return omitted_comments_; }
-
     // The next part. False when this isn't a snapshot, now or at an earlier part: finish() says
     // why, and more parts change nothing.
     bool feed(std::string_view bytes);
@@ -126,7 +108,7 @@ class SnapshotLoader {
     Past past_;  // of the same name
     std::string last_name_;
     Attribution last_author_;  // shared by the values that one token wrote
-    std::string comment_;      // of the next value
+    std::string comment_;      // of the next value; empty: it has none
     // Recent ones by a hash of their index, so that the values of a change share theirs again.
     std::vector<Attribution> comments_;
     Index last_entry_index_ = 0;
@@ -138,11 +120,6 @@ class SnapshotLoader {
     Digest digest_;
     StateMachine machine_;
 
-    bool only_scans_ = false;
-    std::optional<Scanned> scanned_;
-    std::deque<Omission> omitted_comments_;
-    std::uint64_t omitted_bytes_ = 0;
-    bool has_comment_ = false;  // the next value has, also if that is omitted
     std::uint64_t bytes_taken_ = 0;
     LoadFailure failure_;  // its text is empty while there is none
 };

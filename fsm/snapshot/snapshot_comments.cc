@@ -1,11 +1,11 @@
-// SnapshotLoader: reads the comments of values, or passes over them for an earlier format.
+// SnapshotLoader: reads the comments of values.
 #include "fsm/snapshot/snapshot.h"
 
 namespace cairn::fsm {
 
 void SnapshotLoader::on_comment_head() {
     const std::size_t bytes = snapshot::decode<std::uint16_t>(record_);
-    if (header_.version < comments_version && !only_scans_) {
+    if (header_.version < comments_version) {
         return fail("unexpected record type");
     }
     if (bytes == 0 || bytes > comment_bytes_max) {
@@ -18,11 +18,6 @@ void SnapshotLoader::on_comment() {
     comment_ = record_.substr(snapshot::comment_head_bytes);
     if (!is_valid_comment(comment_)) {
         return fail("invalid comment");
-    }
-    has_comment_ = true;
-    if (header_.version < comments_version) {
-        omitted_bytes_ += record_.size();
-        omitted_comments_.push_back({bytes_taken_ - omitted_bytes_, omitted_bytes_});
     }
     wait_for_tag();
 }

@@ -4,20 +4,6 @@
 #include <utility>
 
 namespace cairn::server {
-namespace {
-
-std::optional<Problem> refusal_for_old_client(const CreateBackup& call, const Caller& caller) {
-    const fsm::SharedTokens& tokens = caller.store().tokens;
-    if (call.reads_users || !caller.allows(fsm::Access::backup) || !tokens ||
-        tokens->users().empty()) {
-        return std::nullopt;
-    }
-    return Problem{Cause::conflict,
-                   "The store has users or roles, which need cluster version 22. This client can't "
-                   "read a backup with them; upgrade it."};
-}
-
-}  // namespace
 
 Claim claim_of(const GetStatus& /*call*/) {
     return {};
@@ -83,22 +69,6 @@ void explain(const TakeSnapshot& /*call*/, Failure failure, Problem& problem) {
     if (failure == Failure::disk_error) {
         problem.detail = "The snapshot failed: " + problem.detail + ".";
     }
-}
-
-Result<CreateBackup> query_of(CreateBackup& call, const Terms& terms) {
-    if (std::optional<Problem> refusal = refusal_for_old_client(call, terms.caller)) {
-        return std::move(*refusal);
-    }
-    return call;
-}
-
-// The node may have learned of the first user while it made the backup.
-Result<CreateBackup::Answer> result_of(const CreateBackup& call, CreateBackup::Answer& answer,
-                                       const Context& context) {
-    if (std::optional<Problem> refusal = refusal_for_old_client(call, context.caller)) {
-        return std::move(*refusal);
-    }
-    return std::move(answer);
 }
 
 Claim claim_of(const CreateBackup& /*call*/) {

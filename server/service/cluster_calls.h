@@ -46,9 +46,6 @@ Claim claim_of(const FinishUpgrade& call);
 Claim claim_of(const TakeSnapshot& call);
 void explain(const TakeSnapshot& call, Failure failure, Problem& problem);
 
-Result<CreateBackup> query_of(CreateBackup& call, const Terms& terms);
-Result<CreateBackup::Answer> result_of(const CreateBackup& call, CreateBackup::Answer& answer,
-                                       const Context& context);
 Claim claim_of(const CreateBackup& call);
 void explain(const CreateBackup& call, Failure failure, Problem& problem);
 Claim claim_of(const ReadPiece& call);

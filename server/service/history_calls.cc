@@ -81,8 +81,7 @@ Result<fsm::Index> result_of(const Forget& call, Write::Answer& answer,
 }
 
 Result<ReadHistory> query_of(FollowHistory& call, const Terms& /*terms*/) {
-    return ReadHistory{call.after, call.read, call.version_max, call.reads_users,
-                       call.reads_comments};
+    return ReadHistory{call.after, call.read};
 }
 
 Claim claim_of(const FollowHistory& call) {

@@ -342,11 +342,6 @@ struct Download {
 
 struct CreateBackup {
     ReadOptions read;
-    fsm::Version version_max = fsm::latest_version;  // the format that the client wants
-    // A backup with users needs a format after `version_max`. The service refuses such a backup
-    // unless this is set.
-    bool reads_users = true;
-    bool reads_comments = true;  // which need a later format too; otherwise they are left out
 
     using Answer = std::shared_ptr<const Download>;  // not null
 };
@@ -356,9 +351,6 @@ struct CreateBackup {
 struct ReadHistory {
     fsm::Cursor after;
     ReadOptions read;
-    fsm::Version version_max = fsm::latest_version;  // all three as in CreateBackup
-    bool reads_users = true;
-    bool reads_comments = true;
 
     struct Answer {
         std::string message;  // a HistoryPart

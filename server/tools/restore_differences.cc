@@ -77,7 +77,7 @@ std::vector<std::string> cluster_differences(const RestoreSource& source) {
                 state.catalog()->find(id)->name));
         }
     }
-    // A backup has the oldest format that fits its content, so its version is only a lower bound.
+    // Earlier releases wrote backups in the oldest format that fit, so this is only a lower bound.
     if (state.version() < fsm::latest_version) {
         lines.push_back(fmt::format(
             "the cluster version is {}, even if the saved cluster had an earlier one; to run an "

@@ -137,10 +137,8 @@ bool UserList::read(const Json& json) {
     return users.is_array();
 }
 
-void add_backup_format(fsm::Version version, HttpQuestion& question) {
-    question.headers.emplace_back("Cairn-Max-Version", std::to_string(version));
-    question.headers.emplace_back("Cairn-Reads", "users");
-    question.headers.emplace_back("Cairn-Reads-Comments", "true");
+void add_max_version(HttpQuestion& question) {
+    question.headers.emplace_back("Cairn-Max-Version", std::to_string(fsm::latest_version));
 }
 
 void explain_store_failure(Asked& asked) {
@@ -209,8 +207,7 @@ HttpQuestion CreateStore::http() const {
         body["keep_tokens"] = keep_tokens;
     }
     HttpQuestion question = json_request("POST", "/v1/stores", body);
-    // The node then knows that this client checks the name in the backup itself.
-    question.headers.emplace_back("Cairn-Max-Version", std::to_string(fsm::latest_version));
+    add_max_version(question);
     return question;
 }
 

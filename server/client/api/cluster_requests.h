@@ -262,14 +262,13 @@ struct ListPositions {
     void explain(Asked& asked) const;
 };
 
-// Asks for this format, so that earlier releases can restore the backup. A store with users or
-// comments needs a later format.
-void add_backup_format(fsm::Version version, server::HttpQuestion& question);
+// Only nodes of release 59b16ae read this header. Without it, they leave comments and users out of
+// backups and changes, and refuse to replace a store with an old backup of another store.
+void add_max_version(server::HttpQuestion& question);
 
 // The response is streamed, so this is for download_backup() instead of call().
 struct GetBackup {
     Consistency consistency;
-    fsm::Version version_max = fsm::default_backup_version;
 
     server::HttpQuestion http() const;
 };

@@ -363,7 +363,7 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session,
         return got;
     }
     server::HttpQuestion question = request.http();
-    add_backup_format(request.version_max, question);
+    add_max_version(question);
     add_deadline(server_deadline(session.endpoints.attempt()), question);
     std::uint64_t shown_mib = 0;
     std::uint32_t crc = 0;

@@ -72,7 +72,7 @@ BackupAttempt HttpSource::list_stores(server::ListedPositions& positions) {
 
 HttpSource::Changes HttpSource::read_changes(const fsm::Cursor& after) {
     server::HttpQuestion question{.target = "/v1/cluster/history?after=" + after.format()};
-    add_backup_format(fsm::default_backup_version, question);
+    add_max_version(question);
     add_deadline(server_deadline(endpoints_.attempt()), question);
     server::HttpReply reply = endpoints_.client().ask(endpoints_.current(), question,
                                                       {.timeout = endpoints_.attempt(),

@@ -55,8 +55,7 @@ Response<TemporaryBackup> download_temporary_backup(const std::string& store, Se
         if (!file.is_open()) {
             return local_backup_failure(system_error(temporary_file_failure));
         }
-        Downloaded download =
-            download_backup({{}, fsm::latest_version}, file.get(), session, on_progress);
+        Downloaded download = download_backup({}, file.get(), session, on_progress);
         if (download.write_error != 0) {
             errno = download.write_error;
             return local_backup_failure(system_error(temporary_file_failure));

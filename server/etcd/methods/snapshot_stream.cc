@@ -59,8 +59,7 @@ Task SnapshotStream::run(std::shared_ptr<SnapshotStream> self) {
 }
 
 Awaitable<Status> SnapshotStream::send_backup() {
-    const Result<CreateBackup::Answer> backup =
-        co_await ask(call_, CreateBackup{.version_max = fsm::default_backup_version});
+    const Result<CreateBackup::Answer> backup = co_await ask(call_, CreateBackup{});
     if (!backup) {
         co_return status_for(backup.error(), context_.caller);
     }

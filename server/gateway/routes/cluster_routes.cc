@@ -16,7 +16,6 @@
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/cluster_json.h"
 #include "server/gateway/formats/json_members.h"
-#include "server/gateway/routes/backup_version.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/cluster_calls.h"
 #include "server/settings/initial_cluster.h"
@@ -248,13 +247,8 @@ HttpResponse snapshot_response(const ApiRequest& /*request*/, const TakeSnapshot
 }
 
 Awaitable<HttpResponse> get_backup(ApiRequest& request) {
-    const Result<fsm::Version> version = backup_version_for(request);
-    if (!version) {
-        co_return version.error();
-    }
-    const Result<CreateBackup::Answer> backup = co_await request.call(
-        CreateBackup{request.parameters.read, *version, reads_users(request, *version),
-                     reads_comments(request)});
+    const Result<CreateBackup::Answer> backup =
+        co_await request.call(CreateBackup{request.parameters.read});
     if (!backup) {
         co_return backup.error();
     }

@@ -9,7 +9,6 @@
 #include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/value_json.h"
-#include "server/gateway/routes/backup_version.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/history_calls.h"
 
@@ -103,13 +102,8 @@ Awaitable<HttpResponse> get_history_part(ApiRequest& request) {
     if (!request.parameters.cursor) {
         co_return invalid("Name the index of your backup: /v1/cluster/history?after=INDEX.");
     }
-    const Result<fsm::Version> version = backup_version_for(request);
-    if (!version) {
-        co_return version.error();
-    }
     Context& context = request.context;
-    FollowHistory follow{{*request.parameters.cursor, request.parameters.read, *version,
-                          reads_users(request, *version), reads_comments(request)},
+    FollowHistory follow{{*request.parameters.cursor, request.parameters.read},
                          context.following == context.user()};
     Result<ReadHistory::Answer> part = co_await request.call(follow);
     if (!part) {

@@ -10,7 +10,6 @@
 #include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/json_members.h"
-#include "server/gateway/routes/backup_version.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/store_calls.h"
 
@@ -181,8 +180,7 @@ Result<CreateStore> parse_new_store(const ApiRequest& request) {
                      .upload = hexadecimal_id_of(text_member_of(*json, "upload")),
                      .replaces = json->value("replace", false),
                      .keeps_tokens = json->value("keep_tokens", false),
-                     .move = move_in(*json),
-                     .is_from_old_command_line = is_old_command_line(request)};
+                     .move = move_in(*json)};
     if (call.move && (call.move->stage != fsm::StoreMove::Stage::arriving || call.replaces)) {
         return invalid(
             "The \"move\" of a new store must be at the stage \"arriving\", and can't replace a "

@@ -12,7 +12,6 @@
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/atomic_value.h"
 #include "server/gateway/formats/value_json.h"
-#include "server/gateway/routes/backup_version.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/value_calls.h"
 
@@ -297,13 +296,6 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
 
 // ---- lists
 
-// Whether a command line from before `other_index` asks which index a duration means.
-bool is_old_duration_lookup(const ApiRequest& request) {
-    const Parameters& given = request.parameters;
-    return given.at && given.at->ago_ns && given.limit == 1 && given.keys_only &&
-           is_old_command_line(request);
-}
-
 HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
     const Parameters& parameters = request.parameters;
     ListPage page{found.items,
@@ -318,10 +310,6 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
          !parameters.only.any() && parameters.lease.empty())) {
         page.at_index = request.context.receipt.served->index;
         page.other_index = request.context.receipt.served->other_index;
-    }
-    // Its revert can't refuse a moment in doubt, so it gets the meaning that takes back less.
-    if (page.other_index && is_old_duration_lookup(request)) {
-        page.at_index = std::max(page.at_index, std::exchange(page.other_index, std::nullopt));
     }
     if (parameters.known_index) {
         page.founding_id = request.service.view(request.context).founding_id;

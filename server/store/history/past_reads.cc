@@ -8,7 +8,6 @@
 
 #include "fsm/values/list.h"
 #include "server/base/rfc3339.h"
-#include "server/history/part_downgrade.h"
 #include "server/store/history/moment_search.h"
 #include "server/store/read/stream_part.h"
 
@@ -195,9 +194,8 @@ Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t foun
         co_return refuse_future(read, read.served.index);
     }
     const auto message = std::make_shared<std::string>();
-    const auto on_disk = [message, founding_id, query = read.query, served = read.served,
-                          tokens = reader.reads().state().summary().tokens()](
-                             history::Archive& archive) {
+    const auto on_disk = [message, founding_id, query = read.query,
+                          served = read.served](history::Archive& archive) {
         constexpr std::size_t part_bytes = std::size_t{1} << 20;
         if (query.after < archive.expired()) {
             return Progress::too_old;
@@ -205,10 +203,7 @@ Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t foun
         v1::HistoryPart part;
         const Progress progress =
             history::read_part(archive, query.after, archive.end().place, part_bytes, part);
-        if (progress != Progress::done ||
-            (query.version_max < fsm::latest_version &&
-             !history::downgrade_part(query.version_max, *tokens, part, query.reads_users,
-                                      query.reads_comments))) {
+        if (progress != Progress::done) {
             return progress;
         }
         part.set_is_newest(history::decode_place(part.last()).place >= fsm::Cursor{served.index});
@@ -221,12 +216,6 @@ Procedure<Failure> read_backup_part(Asked<ReadHistory>& read, std::uint64_t foun
     };
     if (const Failure failure = co_await reader.read_disk(on_disk); failure != Failure::none) {
         co_return failure;
-    }
-    if (message->empty()) {
-        co_return refuse_past(
-            read,
-            "The next change needs a newer format. Upgrade the client, or continue "
-            "with a new full backup.");
     }
     read.answer.message = std::move(*message);
     co_return Failure::none;

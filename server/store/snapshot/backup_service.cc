@@ -74,9 +74,8 @@ Procedure<std::optional<BackupService::Taken>> BackupService::next_snapshot(
 Procedure<bool> BackupService::check(Backup& backup) {
     const std::shared_ptr<File> file = backup.file;
     while (backup.creating && !(file->reader && file->reader->is_prepared())) {
-        const CreateBackup query = backup.creating->query;
-        co_await context_.procedures.offload(
-            context_.runner, [=, files = context_.files] { file->check(*files, query); });
+        co_await context_.procedures.offload(context_.runner,
+                                             [=, files = context_.files] { file->check(*files); });
         if (!file->error.empty()) {
             snapshots_.on_damaged(file->error);
             co_return false;
@@ -86,10 +85,10 @@ Procedure<bool> BackupService::check(Backup& backup) {
     co_return backup.creating != nullptr;
 }
 
-void BackupService::File::check(raft::SnapshotStore& store, const CreateBackup& query) {
+void BackupService::File::check(raft::SnapshotStore& store) {
     if (!reader) {
         raft::SnapshotFailure failure;
-        reader = std::make_unique<BackupDownload>(store.open_latest(failure), query);
+        reader = std::make_unique<BackupDownload>(store.open_latest(failure));
         error = failure.detail;
     }
     for (std::size_t steps = pieces_per_check; steps > 0 && error.empty() && !reader->is_prepared();
@@ -116,7 +115,7 @@ Procedure<> BackupService::send_from_memory(Backup& backup) {
         "it is downloaded",
         snapshots_.log_prefix);
     File& file = *backup.file;
-    file = {std::make_unique<BackupDownload>(backup.memory, backup.creating->query), {}, {}};
+    file = {std::make_unique<BackupDownload>(backup.memory), {}, {}};
     while (backup.creating && file.error.empty() && !file.reader->is_prepared()) {
         co_await await_memory(backup);
         file.error = file_error_of(file.reader->prepare());

@@ -40,7 +40,7 @@ class BackupService {
  private:
     // While a job is running, this belongs to it.
     struct File {
-        void check(raft::SnapshotStore& store, const CreateBackup& query);
+        void check(raft::SnapshotStore& store);
 
         std::unique_ptr<BackupDownload> reader;  // null before the first check, and after an error
         std::string piece;

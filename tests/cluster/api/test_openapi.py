@@ -217,29 +217,9 @@ def cairn_store(cluster, operation, path, right, name):
     assert answer.status == 404 and answer.json["reason"] == "no_such_store", (operation["operationId"], answer)
 
 
-def max_version(cluster, _operation, path, _right, _name):
-    target = path + ("?after=1" if path.endswith("history") else "")
-    for version, status in (("14", 200), ("13", 400), ("new", 400)):
-        assert ask(cluster.leader(), "GET", target, None, {"Cairn-Max-Version": version}).status == status
-
-
-def cairn_reads(cluster, _operation, path, _right, _name):
-    """Without users it changes nothing. test_backup_formats.py has a store with users."""
-    target = path + ("?after=1" if path.endswith("history") else "")
-    assert ask(cluster.leader(), "GET", target, None, {"Cairn-Max-Version": "14", "Cairn-Reads": "users"}).status == 200
-
-
-def reads_comments(cluster, _operation, path, _right, name):
-    index = cluster.leader().client().put(name, "x", comment="a comment").json["index"]
-    target = path + (f"?after={index - 1}" if path.endswith("history") else "")
-    headers = {"Cairn-Max-Version": "20", "Cairn-Reads-Comments": "true"}
-    assert b"a comment" in ask(cluster.leader(), "GET", target, None, headers).body
-
-
 def test_headers_of_the_document_are_understood(cluster, name):
     understood = {"If-Match": if_match, "If-None-Match": if_none_match, "Idempotency-Key": idempotency_key,
-                  "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store, "Cairn-Max-Version": max_version,
-                  "Cairn-Prefix": cairn_prefix, "Cairn-Reads": cairn_reads, "Cairn-Reads-Comments": reads_comments}
+                  "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store, "Cairn-Prefix": cairn_prefix}
     right = requests(cluster, name)
     seen = set()
     for path, method, operation in operations(document(cluster.leader())):

@@ -32,10 +32,6 @@ def comments_in_history(node: harness.Node) -> list[str | None]:
     return [change.get("comment") for change in all_pages(node.client(), "/v1/changes?timeout=60s", "changes")]
 
 
-def format_of(backup: bytes) -> int:
-    return int.from_bytes(backup.partition(b"CairnFSM")[2][:4], "little")
-
-
 @harness.store_variant
 def test_restarts_and_a_new_member(make_cluster):
     cluster = make_cluster(1)
@@ -76,26 +72,6 @@ def test_full_and_continuous_backups(make_cluster, directory):
         check_samples(restore(make_cluster, cluster, path).nodes[0])
         cairn(cluster, "store", "restore", f"copy-{number}", path)
         check_samples(Store(cluster, f"copy-{number}").nodes[0])
-
-
-def test_only_a_client_that_reads_them_gets_them(make_cluster):
-    def download(target, headers):
-        return expect(client.request("GET", target, headers=headers), 200).body
-
-    cluster = make_cluster(1)
-    client, old = ready(cluster), {"Cairn-Max-Version": "20"}
-    readers = ({"User-Agent": "curl"}, {"Cairn-Max-Version": "25"}, {**old, "Cairn-Reads-Comments": "true"})
-    index = client.put("plain", "").json["index"]
-    assert [format_of(download("/v1/cluster/backup", readers[number])) for number in (0, 2)] == [20, 20]
-    write_samples(client)
-    for number, headers in enumerate((*readers, old, {"Cairn-Max-Version": "24"}, {"Cairn-Max-Version": "14"})):
-        backup, part = download("/v1/cluster/backup", headers), download(f"/v1/cluster/history?after={index}", headers)
-        is_reader = headers in readers
-        assert ("✓".encode() in backup, "✓".encode() in part, format_of(backup) == 25) == (is_reader,) * 3, headers
-        expect(stores.restore(client, f"copy-{number}", backup), 201)
-        copy = Store(cluster, f"copy-{number}")
-        assert copy.contents() == Store(cluster, "default").contents()
-        assert version_comments(copy.client(), "a") == (["third ✓", None, "first ✓"] if is_reader else [None] * 3)
 
 
 def test_a_store_moves_with_its_comments(make_cluster, directory):

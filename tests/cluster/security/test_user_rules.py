@@ -213,8 +213,7 @@ def test_rule_6_no_password_or_token_reaches_any_log(make_cluster):
     secrets = use_secrets(cluster.start())
     cluster.wait_caught_up()
     cluster.nodes[0].take_snapshot()
-    backup = stores.expect(cluster.nodes[0].client().request("GET", "/v1/cluster/backup", headers={"Cairn-Reads": "users"}),
-                           200)
+    backup = stores.expect(cluster.nodes[0].client().request("GET", "/v1/cluster/backup"), 200)
     for node in cluster.nodes:
         node.terminate()
     os.remove(cluster.token_path)

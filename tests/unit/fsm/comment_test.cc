@@ -4,7 +4,6 @@
 
 #include <doctest/doctest.h>
 
-#include "fsm/snapshot/snapshot_downgrade.h"
 #include "tests/unit/fsm/teams.h"
 
 namespace cairn::fsm::test::comments {
@@ -33,25 +32,6 @@ std::string snapshot_of(StateMachine& machine) {
     CHECK_FALSE(machine.read_snapshot(SIZE_MAX, snapshot));
     machine.end_snapshot();
     return snapshot;
-}
-
-// It reads the body in pieces, as a download does.
-std::string downgraded(const std::string& snapshot, bool keeps_comments, std::size_t piece_bytes) {
-    SnapshotDowngrade downgrade(default_backup_version, keeps_comments);
-    while (downgrade.feed(snapshot.substr(downgrade.offset(), SnapshotDowngrade::piece_bytes))) {
-    }
-    REQUIRE(!downgrade.error().has_value());
-    const SnapshotDowngrade::Result& parts = downgrade.result();
-    std::string bytes = parts.head;
-    for (std::uint64_t offset = 0; offset < parts.body_bytes; offset += piece_bytes) {
-        const std::uint64_t first = parts.original_offset(offset);
-        const std::uint64_t end =
-            parts.original_offset(std::min(offset + piece_bytes, parts.body_bytes));
-        std::string piece = snapshot.substr(first, end - first);
-        parts.cut_comments(offset, piece);
-        bytes += piece;
-    }
-    return bytes + parts.tail;
 }
 
 TEST_CASE("comments: each version keeps its own, and an expiry has none") {
@@ -120,27 +100,6 @@ TEST_CASE("comments: the values of a change share one after a restart, too") {
         CHECK(teams.machine.versions("a").at(age).notes.attribution.comment().data() ==
               teams.machine.versions("b").at(age).notes.attribution.comment().data());
     }
-}
-
-TEST_CASE("comments: a backup for an older client is that of a store without them") {
-    Teams teams;
-    Teams plain;
-    for (int number = 0; number < 20; ++number) {
-        const std::string name = std::to_string(number % 6);
-        const Operations operations =
-            number % 5 == 4 ? Operations().remove(name) : Operations().put(name, 3);
-        run(teams, operations, std::string(static_cast<std::size_t>(number % 4 * 9), 'c'));
-        run(plain, operations, "");
-    }
-    const std::string snapshot = snapshot_of(teams.machine);
-    const std::string expected = downgraded(snapshot_of(plain.machine), true, 1 << 20);
-    CHECK(loaded_from(expected).version() == default_backup_version);
-    for (const std::size_t piece_bytes : {1U, 7U, 64U, 1U << 20}) {
-        CHECK(downgraded(snapshot, false, piece_bytes) == expected);
-    }
-    const StateMachine kept = loaded_from(downgraded(snapshot, true, 64));
-    CHECK(kept.version() == comments_version);
-    CHECK(comments_of(kept, "1") == comments_of(teams.machine, "1"));
 }
 
 }  // namespace

@@ -10,10 +10,8 @@
 
 #include "fsm/etcd/range_scan.h"
 #include "fsm/history/redo.h"
-#include "fsm/snapshot/snapshot_downgrade.h"
 #include "fsm/values/list.h"
 #include "server/history/archive_reads.h"
-#include "server/history/part_downgrade.h"
 #include "server/history/record.h"
 #include "tests/unit/fsm/teams.h"
 #include "tests/unit/server/history/history_node.h"
@@ -78,7 +76,7 @@ class HistoryModel {
     void check_range();
     void check_replay();
     void check_changes();
-    void check_redo(bool has_old_base, bool has_old_changes);
+    void check_redo();
 
     std::map<std::string, int> seen;
 
@@ -396,23 +394,8 @@ void HistoryModel::check_changes() {
     ++seen["changes"];
 }
 
-std::string downgraded(const std::string& snapshot) {
-    fsm::SnapshotDowngrade downgrade(fsm::stores_version);
-    while (
-        downgrade.feed(snapshot.substr(downgrade.offset(), fsm::SnapshotDowngrade::piece_bytes))) {
-    }
-    REQUIRE(!downgrade.error().has_value());
-    const fsm::SnapshotDowngrade::Result& parts = downgrade.result();
-    std::string body = snapshot.substr(parts.body_offset,
-                                       parts.original_offset(parts.body_bytes) - parts.body_offset);
-    parts.cut_comments(0, body);
-    return parts.head + body + parts.tail;
-}
-
-void HistoryModel::check_redo(bool has_old_base, bool has_old_changes) {
-    std::string snapshot = snapshots_[below(snapshots_.size())];
-    snapshot = has_old_base && !snapshot.empty() ? downgraded(snapshot) : snapshot;
-    const std::size_t part_bytes = has_old_changes ? 1U << 20U : 1;
+void HistoryModel::check_redo() {
+    const std::string snapshot = snapshots_[below(snapshots_.size())];
     fsm::StateMachine restored =
         snapshot.empty() ? fsm::StateMachine() : fsm::test::loaded_from(snapshot);
     const Cursor until{std::max(any_index(), restored.applied_index())};
@@ -421,12 +404,8 @@ void HistoryModel::check_redo(bool has_old_base, bool has_old_changes) {
     v1::HistoryPart part;
     for (Cursor after{restored.applied_index()}; after < until;
          after = history::decode_place(part.last()).place) {
-        if (!node_.on_disk(
-                [&](Archive& disk) { return read_part(disk, after, until, part_bytes, part); })) {
+        if (!node_.on_disk([&](Archive& disk) { return read_part(disk, after, until, 1, part); })) {
             return note_too_old(after);
-        }
-        if (has_old_changes && !history::downgrade_part(fsm::stores_version, {}, part)) {
-            return;
         }
         for (std::string_view rest = part.records(); !rest.empty();) {
             const history::Record record = history::take_record(rest).value_or(history::Record());
@@ -438,8 +417,7 @@ void HistoryModel::check_redo(bool has_old_base, bool has_old_changes) {
     }
     REQUIRE(redo.finish());
     REQUIRE(text_of(restored) == log_[until.index].state);
-    REQUIRE((!has_old_changes || restored.version() <= fsm::stores_version));
-    ++seen[has_old_changes ? "redo for an old client" : "redo"];
+    ++seen["redo"];
 }
 
 }  // namespace
@@ -460,7 +438,7 @@ TEST_CASE("history on disk: each answer is what was noted then, or too old after
                 model.check_changes();
             }
             if (step % 10 == 0) {
-                model.check_redo(step % 30 > 0, step % 30 > 10);
+                model.check_redo();
             }
         }
         for (const auto& [what, times] : model.seen) {
@@ -469,7 +447,7 @@ TEST_CASE("history on disk: each answer is what was noted then, or too old after
     }
     for (const std::string what :
          {"list from the disk", "list with overdue values", "range", "replay", "changes", "redo",
-          "redo for an old client", "erased", "too old, forgotten", "too old, damaged"}) {
+          "erased", "too old, forgotten", "too old, damaged"}) {
         CAPTURE(what);
         CHECK(seen[what] > 0);
     }
