@@ -338,7 +338,6 @@ program_sources = files(
   'program/arguments.cc',
   'program/cluster_search.cc',
   'program/command_line.cc',
-  'program/deprecated_options.cc',
   'program/heap_compactor.cc',
   'program/join.cc',
   'program/memory_plan.cc',

@@ -105,7 +105,7 @@ bool Account::is_within(Use use, std::size_t held_bytes, std::size_t bytes) cons
             return fits_cap(&Balance::lasting, lasting_bytes_max, patient_factor) &&
                    fits_own_cap(limits.lasting_bytes_max(), patient_factor);
         case Use::long_poll:
-            return fits_own_cap(limits.long_poll_bytes_max);
+            return true;  // it has no cap, but leaves less room for connections and watches
         case Use::call:
             return fits_pool(use, held_bytes, bytes);
         case Use::request:

@@ -63,7 +63,6 @@ struct PoolLimits {
     std::size_t buffered_bytes_max = SIZE_MAX;
     std::size_t request_bytes_max = SIZE_MAX;
     std::size_t events_bytes_max = SIZE_MAX;
-    std::size_t long_poll_bytes_max = SIZE_MAX;
     // Small enough for the leader to accept the large writes of all nodes at once.
     std::size_t write_bytes_max = std::size_t{16} << 20;
     // Connections borrow what the data leaves of data_bytes_max, and at least loan_bytes_min.

@@ -32,7 +32,6 @@
 #include "server/observe/logging.h"
 #include "server/program/client_limits.h"
 #include "server/program/cluster_search.h"
-#include "server/program/deprecated_options.h"
 #include "server/program/heap_compactor.h"
 #include "server/program/memory_plan.h"
 #include "server/program/node_data.h"
@@ -238,7 +237,7 @@ ServiceOptions App::service_options() const {
     service.audit_log = security_.audit_log();
     service.may_run_open =
         !security_.operator_token() && (options_.insecure || !options_.is_exposed());
-    set_client_limits(options_, limits_, service);
+    set_client_limits(options_, service);
     return service;
 }
 
@@ -378,7 +377,6 @@ Expected<> App::listen() {
     }
     RAFT_RETURN_IF_FAILED(raft_->start(options_.advertised_http(own, port).text(), etcd_url));
     security_.start(options_.advertised_http(own, port).address.host, own.host);
-    log_deprecated_options(options_);
     std::vector<Gateway*> others;
     for (std::size_t i = 1; i < gateways_.size(); ++i) {
         gateways_[i]->start();

@@ -50,7 +50,7 @@ std::string nearest_command(const CLI::App& parent, const std::string& word) {
 std::string nearest_option(const CLI::App& command, const std::string& name) {
     std::vector<std::string> names;
     for (const CLI::Option* option : command.get_options()) {
-        if (option->nonpositional() && !option->get_group().empty()) {  // not deprecated
+        if (option->nonpositional()) {
             names.push_back(option->get_single_name());
         }
     }

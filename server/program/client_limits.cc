@@ -7,7 +7,6 @@
 #include "server/budget/connection_slot.h"
 #include "server/connections/excess_connections.h"
 #include "server/connections/gateway_options.h"
-#include "server/program/deprecated_options.h"
 #include "server/service/service.h"
 #include "server/store/read/read_queue.h"
 
@@ -65,7 +64,6 @@ ClientLimits plan_client_limits(const ServeOptions& options, const MemoryPlan& p
         pool.loan_bytes_min = without(pool.connections_max * connection_bytes(options) / 2 * 3,
                                       pool.lasting_bytes_max());
     }
-    apply_deprecated_options(options, pool);
     // Each thread has buffers of its own, and can exceed the pool by one response.
     constexpr std::size_t pool_bytes_per_thread = std::size_t{28} << 20;
     const auto threads = static_cast<std::size_t>(options.gateway_threads);
@@ -108,12 +106,10 @@ void set_client_limits(const ClientLimits& limits, ReadLimits& reads) {
     reads.waiting_max = limits.pool.bytes_max / 512;
 }
 
-void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
-                       ServiceOptions& service) {
+void set_client_limits(const ServeOptions& options, ServiceOptions& service) {
     service.charges.wait_max = std::chrono::milliseconds(options.client_timeout_ms / 2);
     service.etcd_progress_interval_ms = options.etcd_progress_interval_ms;
     service.max_txn_ops = options.max_txn_ops;
-    apply_deprecated_options(options, limits.gateways(), service.charges);
 }
 
 void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
@@ -129,7 +125,6 @@ void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
     if (limits.pool.bytes_max < PoolLimits().bytes_max) {
         gateway.socket_unsent_bytes_max = 64 * 1024;
     }
-    apply_deprecated_options(options, gateway);
 }
 
 std::string memory_summary(const ServeOptions& options, const MemoryPlan& plan,

@@ -35,8 +35,7 @@ std::optional<std::string> fit_to_files(const ServeOptions& options, std::uint64
 
 // The last two are for each of the gateways.
 void set_client_limits(const ClientLimits& limits, ReadLimits& reads);
-void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
-                       ServiceOptions& service);
+void set_client_limits(const ServeOptions& options, ServiceOptions& service);
 void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
                        GatewayOptions& gateway);
 

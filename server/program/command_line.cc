@@ -13,7 +13,6 @@
 #include "server/base/version.h"
 #include "server/client/commands/completion.h"
 #include "server/program/arguments.h"
-#include "server/program/deprecated_options.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/join_request.h"
 #include "server/settings/settings_file.h"
@@ -173,8 +172,6 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
                     .out = found.lines.empty() ? "" : CLI::detail::join(found.lines, "\n") + "\n",
                     .client = found.lookup};
         }
-        // Only here, so that shells don't complete them.
-        add_deprecated_options(*app.get_subcommand("serve"), result.options);
         sorted = sort_arguments(app, arguments);
         if (!sorted->validity) {
             throw CLI::ValidationError(sorted->validity.error().text);

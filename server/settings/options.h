@@ -5,7 +5,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -86,9 +85,6 @@ struct ServeOptions {
     int etcd_progress_interval_ms = 9000;
     int max_txn_ops = 128;
     std::optional<std::uint64_t> max_buffered_bytes;  // none: what fits into the memory
-
-    // Those that were given, by name. See server/program/deprecated_options.h.
-    std::map<std::string, std::uint64_t> deprecated;
 
     std::vector<std::string> warnings;  // about the environment, for the log
 

@@ -1,12 +1,8 @@
-"""Every command and option that a release had is still accepted. Add those of each new release to the tables."""
+"""The options of releases are still accepted, apart from the removed ones. Add those of each new release to the table."""
 import pathlib
 import re
-import socket
 
-import cluster as harness
-from client import raw_exchange
 from program import refused, run
-from stream_socket import Socket
 
 CLIENT = "endpoint ca token-file timeout json curl "
 LISTED = {  # in the help of each command
@@ -37,18 +33,10 @@ LISTED = {  # in the help of each command
     "certs": "",
     "completion": "",
 }
-TIMEOUT, MEMORY, NONE = "use --client-timeout-ms", "use --max-buffered-bytes", "no successor"
-DEPRECATED = {  # of serve: lowest, highest, successor
-    "header-timeout-ms": (100, 600000, TIMEOUT), "body-timeout-ms": (100, 600000, TIMEOUT),
-    "write-timeout-ms": (100, 600000, TIMEOUT), "idle-timeout-ms": (100, 86400000, TIMEOUT),
-    "linger-timeout-ms": (100, 60000, TIMEOUT), "websocket-idle-timeout-ms": (1000, 86400000, TIMEOUT),
-    "large-body-timeout-ms": (100, 600000, TIMEOUT), "min-bytes-per-second": (1, 10**9, TIMEOUT),
-    "max-stream-queue-bytes": (1 << 20, 1 << 40, MEMORY), "max-large-body-bytes": (1 << 16, 1 << 40, MEMORY),
-    "max-large-body-work-bytes": (1 << 16, 1 << 26, MEMORY), "max-large-bodies-waiting": (1, 10**6, MEMORY),
-    "max-long-polls": (1, 10**6, "use --max-connections"), "max-header-bytes": (1024, 16384, NONE),
-    "max-message-bytes": (125, 1 << 26, NONE), "max-socket-subscriptions": (1, 100000, NONE),
-    "max-socket-commands": (1, 10000, NONE),
-}
+REMOVED = ("header-timeout-ms body-timeout-ms write-timeout-ms idle-timeout-ms linger-timeout-ms websocket-idle-timeout-ms "
+           "large-body-timeout-ms min-bytes-per-second max-stream-queue-bytes max-large-body-bytes max-large-body-work-bytes "
+           "max-large-bodies-waiting max-long-polls max-header-bytes max-message-bytes max-socket-subscriptions "
+           "max-socket-commands").split()
 
 
 def variable(option):
@@ -65,14 +53,12 @@ def listed(command):
 def test_the_help_has_every_released_option_but_the_deprecated_ones():
     for command, options in LISTED.items():
         assert set(options.split()) <= listed(command), command
-    shown = run("serve", "--help").stdout + run("complete", "serve", "--").stdout
-    assert not [option for option in DEPRECATED if f"--{option}" in shown or variable(option) in shown]
 
 
 def test_every_option_is_also_a_variable_and_a_line_of_the_file(directory):
     """Each is read from there: an invalid value is refused with its place."""
     path = pathlib.Path(directory, "cairn.toml")
-    for option in sorted(listed("serve") - {"help"} | set(DEPRECATED)):
+    for option in sorted(listed("serve") - {"help"}):
         # Half of a pair, so that no node starts if the value is ignored.
         serve = ("serve", "--peer-key=none" if option.startswith("tls") else "--tls-key=none")
         refused(run(*serve, environment={variable(option): "-?"}), variable(option))
@@ -80,37 +66,14 @@ def test_every_option_is_also_a_variable_and_a_line_of_the_file(directory):
         refused(run(*serve, "--config", str(path)), "unknown option" if option == "config" else f"line 1: {option}: ")
 
 
-def test_deprecated_options_are_accepted_and_name_their_successor(make_cluster, directory):
-    cluster = make_cluster(start=False)
-    by_flag, by_variable, by_file = cluster.nodes
+def test_a_removed_option_is_never_ignored_silently(make_cluster, directory):
     path = pathlib.Path(directory, "cairn.toml")
-    path.write_text("".join(f"{option} = {row[1]}\n" for option, row in DEPRECATED.items()), encoding="ascii")
-    by_file.start("--config", str(path))
-    by_flag.start(*(f"--{option}={row[0]}" for option, row in DEPRECATED.items()))
-    by_variable.environment = {variable(option): str(row[1]) for option, row in DEPRECATED.items()}
-    by_variable.start()
-    cluster.wait_ready()
-    for node in cluster.nodes:
-        node.wait_for_log("started node")
-        for option, (_, _, successor) in DEPRECATED.items():
-            lines = [line for line in node.log_tail(1000).splitlines() if f"--{option} is deprecated" in line]
-            assert len(lines) == 1 and successor in lines[0], (option, lines)
-    assert by_file.client().put("a", "x" * 200000, headers={"X-Large": "x" * 16000}).status == 201
-    refused(run("serve", "--tls-key=none", "--idle-timeout-ms", "99"), "--idle-timeout-ms", "100 to 86400000")
-
-
-def test_deprecated_options_have_their_effect(make_cluster, name):
-    node = make_cluster(1, ("--client-timeout-ms=600000", "--idle-timeout-ms=200", "--max-header-bytes=1024",
-                            "--max-socket-subscriptions=1", "--max-long-polls=1", "--body-timeout-ms=200")).nodes[0]
-    head = "/livez HTTP/1.1\r\nHost: localhost\r\n"
-    for request, status in ((f"GET {head}\r\n", 200), (f"PUT {head}Content-Length: 5\r\n\r\n", 408),
-                            (f"GET {head}X: {'x' * 1024}\r\n\r\n", 431)):
-        received, closed = raw_exchange(node.http_port, request.encode(), 10 * harness.slowness)
-        assert received.startswith(b"HTTP/1.1 %d " % status) and closed, received
-    stream = Socket(node)
-    assert stream.ask(id=1, subscribe={"name": name, "kind": "watch"})["type"] == "value"
-    assert stream.ask(id=2, subscribe={"name": name, "kind": "watch"})["error"]["code"] == "OVERLOADED"
-    with socket.create_connection((node.host, node.http_port)) as waiting:
-        waiting.sendall(f"GET /v1/values/{name}?after=0&wait=60s HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
-        assert node.client().get(name).status == 404  # the poll has come first
-        assert node.client().get(name, "?after=0&wait=5s").status == 503
+    for option in REMOVED:
+        refused(run("serve", "--tls-key=none", f"--{option}=2000"), "unexpected argument", f"--{option}")
+        path.write_text(f"{option} = 2000\n", encoding="ascii")
+        refused(run("serve", "--tls-key=none", "--config", str(path)), "line 1: unknown option", option)
+    node = make_cluster(1, start=False).nodes[0]
+    node.environment = {variable(option): "2000" for option in REMOVED}
+    node.start()
+    for option in REMOVED:
+        node.wait_for_log(f"ignoring the unknown variable {variable(option)}")

@@ -28,11 +28,8 @@ KIND_OF_TYPE = {"DURATION": "duration", "AGE": "duration", "MS": "milliseconds",
 OTHER_TYPES = {"COMMAND", "COMMON_NAME", "CONTEXT", "COUNT", "COUNT:TEXT", "CURSOR", "DIR", "DOMAIN", "FILE", "HEX",
                "HOST", "ID", "KEY", "LIST", "N", "NAME", "ORIGIN", "PATTERN", "PREFIX", "REMOTE", "STORE-NAME", "TEXT",
                "TOKEN_NAME", "VARIABLE"}
-# The help leaves these out: deprecated options, and one that the commands only name.
-UNLISTED = [(("serve",), Option("--idle-timeout-ms", "MS", "")),
-            (("serve",), Option("--max-stream-queue-bytes", "BYTES", "")),
-            (("serve",), Option("--min-bytes-per-second", "BYTES", "")),
-            (("status",), Option("--endpoint", "HOST:PORT", ""))]
+# The commands only name this option, so their help leaves it out.
+UNLISTED = [(("status",), Option("--endpoint", "HOST:PORT", ""))]
 # These commands check the option only if they have all that they require.
 REQUIRED = {("context", "add"): ("name", "--replace"),
             ("kubernetes", "restore"): ("remote", "--data-dir=data", "--id=1", "--initial-cluster=1=127.0.0.1:1")}

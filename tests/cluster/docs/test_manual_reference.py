@@ -43,14 +43,6 @@ def test_the_manual_has_every_option_with_its_default():
         assert not is_switch or default == "off", option
 
 
-def test_the_manual_has_every_deprecated_option():
-    """The help hides these options, so they come from the source."""
-    source = manual.read("../program/deprecated_options.cc")
-    declared = {f"--{name}" for name in re.findall(r'(?m)^ +\{"([a-z-]+)", ', source)}
-    listed = {name for names, _ in tables("configuration.md", "deprecated option") for name in code_in(names)}
-    assert declared and listed == declared, listed ^ declared
-
-
 def all_metrics(cluster):
     """Some metrics appear only with a second store, a confirmed backup, or a measured link to a member."""
     stores.create(cluster, "shop")

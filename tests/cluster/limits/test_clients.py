@@ -90,16 +90,6 @@ def test_one_token_can_not_take_all_connections(make_cluster):
             light_works(node, light)
 
 
-def test_one_token_can_not_take_all_long_polls(make_cluster):
-    node = make_cluster(size=1, options=("--max-long-polls", "16")).nodes[0]
-    heavy, light = two_tokens(node)
-    with contextlib.ExitStack() as held:
-        for _ in range(20):
-            connect(node, held).sendall(head("GET /v1/values/heavy/a?after=0&wait=60s", heavy))
-        wait_until(lambda: overloads(node) >= 4, 10 * harness.slowness, "polls are refused")
-        assert Client(node.http_port, token=light).get("light/a", "?after=0&wait=10ms").status == 304
-
-
 def overloads(node):
     return metrics.of(node)["cairn_http_problems_total"].value(code="OVERLOADED")
 

@@ -2,7 +2,6 @@
 import contextlib
 import itertools
 import resource
-import socket
 
 import cluster as harness
 import greedy
@@ -64,7 +63,7 @@ def test_the_operator_learns_of_refused_connections(make_cluster):
 
 def test_idle_connections_stay_while_their_certificate_has_a_token(make_cluster, directory):
     def impatient(size, options, **others):
-        return make_cluster(size, [*options, "--max-connections=40", "--idle-timeout-ms=300"], **others)
+        return make_cluster(size, [*options, "--max-connections=40", "--client-timeout-ms=200"], **others)
 
     certified = stores.Certified(impatient, directory, 1, ["kube"])
     certified.add_tenant("kube")
@@ -82,7 +81,7 @@ def test_idle_connections_stay_while_their_certificate_has_a_token(make_cluster,
 
 
 def test_health_checks_without_a_token_give_way(make_cluster):
-    node = make_cluster(1, ["--max-connections=10", "--idle-timeout-ms=500"], etcd=True).require_tokens().nodes[0]
+    node = make_cluster(1, ["--max-connections=10", "--client-timeout-ms=200"], etcd=True).require_tokens().nodes[0]
     with RawGrpc(node) as holder:
         holder.begin("/grpc.health.v1.Health/Watch", bytes(5), ends=False)
 
@@ -93,15 +92,6 @@ def test_health_checks_without_a_token_give_way(make_cluster):
 
         eventually(is_displaced, "the connection is closed")
         holder.wait_closed()
-
-
-def test_refused_long_polls_are_reported(make_cluster):
-    node = make_cluster(1, ["--max-long-polls=2"]).nodes[0]
-    with contextlib.ExitStack() as held:
-        for _ in range(4):
-            poll = held.enter_context(socket.create_connection((node.host, node.http_port)))
-            poll.sendall(b"GET /v1/values/a?after=0&wait=60s HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        node.wait_for_log("(limit watch_memory), the last of store default")
 
 
 @harness.long

@@ -114,11 +114,9 @@ TEST_CASE("budget: one account's write above the cap doesn't keep the others fro
 }
 
 TEST_CASE("budget: an option caps its use, but the only charge may have any size") {
-    const PoolLimits limits{.buffered_bytes_max = 24'000,
-                            .request_bytes_max = 8000,
-                            .events_bytes_max = 8000,
-                            .long_poll_bytes_max = 8000};
-    for (const Use use : {Use::long_poll, Use::request, Use::write, Use::response, Use::events}) {
+    const PoolLimits limits{
+        .buffered_bytes_max = 24'000, .request_bytes_max = 8000, .events_bytes_max = 8000};
+    for (const Use use : {Use::request, Use::write, Use::response, Use::events}) {
         CAPTURE(static_cast<int>(use));
         Pool pool(limits);
         std::deque<Charge> charges;
