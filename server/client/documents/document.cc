@@ -119,7 +119,11 @@ std::optional<DocumentError> parse_document(Syntax syntax, std::string_view text
     }
     if (const std::size_t end = std::min(fsm::valid_utf8_prefix(text), text.find('\0'));
         end < text.size()) {
-        return DocumentError{line_at(text, end), "this is not UTF-8 text; save the file as UTF-8"};
+        return DocumentError{line_at(text, end),
+                             text.find('\0') != std::string_view::npos
+                                 ? "this is not UTF-8 text, but binary or UTF-16 without a byte "
+                                   "order mark; save the file as UTF-8"
+                                 : "this is not UTF-8 text; save the file as UTF-8"};
     }
     return syntax == Syntax::json   ? parse_json_document(text, document)
            : syntax == Syntax::yaml ? parse_yaml_document(text, document)

@@ -22,11 +22,9 @@ constexpr auto unchecked_extensions =
 // Invalid UTF-16 stays as it is, and fails as UTF-8.
 std::string utf8_text_of(std::string_view bytes) {
     const Encoding encoding = encoding_of(bytes);
-    Utf16Decoder decoder;
     std::string text;
-    const bool is_converted = encoding != Encoding::bytes &&
-                              append_from_utf16(bytes, encoding, decoder, text) &&
-                              decoder.is_complete();
+    const bool is_converted =
+        encoding != Encoding::bytes && append_from_utf16(bytes, encoding, text) == 0;
     return is_converted ? text : std::string(bytes);
 }
 

@@ -24,13 +24,15 @@ ParsedFile::ParsedFile(std::string path, std::string bytes, std::optional<Format
     : path_(std::move(path)), bytes_(std::move(bytes)), encoding_(encoding_of(bytes_)) {
     constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";
     importing::InputReport report(path_);
-    if (Utf16Decoder decoder; encoding_ == Encoding::bytes) {
+    if (encoding_ == Encoding::bytes) {
         decoded_ = bytes_;
-    } else if (!append_from_utf16(bytes_, encoding_, decoder, decoded_) || !decoder.is_complete()) {
+    } else if (append_from_utf16(bytes_, encoding_, decoded_) != 0) {
         throw Failure(report.source() + " has invalid UTF-16");
     }
     if (decoded_.find('\0') != std::string::npos) {
-        throw Failure(report.source() + " is not a text file");
+        throw Failure(
+            report.source() +
+            " is not a text file, or is UTF-16 without a byte order mark; save it as UTF-8");
     }
     while (std::string_view(decoded_).substr(mark_bytes_).starts_with(byte_order_mark)) {
         mark_bytes_ += byte_order_mark.size();

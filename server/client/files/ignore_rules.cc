@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "server/base/printable.h"
+#include "server/client/documents/utf16.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -171,8 +172,7 @@ const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder)
         faults_.add(text.error().text);
         return patterns;
     }
-    if (text->find('\0') != std::string::npos || text->starts_with("\xff\xfe") ||
-        text->starts_with("\xfe\xff")) {
+    if (text->find('\0') != std::string::npos || encoding_of(*text) != Encoding::bytes) {
         faults_.add(server::printable(path) + ": is UTF-16 or binary; save it as UTF-8");
         return patterns;
     }

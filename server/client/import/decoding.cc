@@ -1,7 +1,6 @@
 #include "server/client/import/decoding.h"
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <utility>
 
@@ -17,8 +16,6 @@
 
 namespace cairn::client::importing {
 namespace {
-
-using namespace std::string_view_literals;
 
 constexpr std::size_t chunk_bytes = std::size_t{64} << 10U;
 
@@ -46,38 +43,6 @@ void read_chunk(int descriptor, const InputReport& report, std::string& chunk) {
     chunk.resize(filled);
 }
 
-void refuse_other_files(std::string_view head, const InputReport& report) {
-    struct Signature {
-        std::size_t offset;
-        std::string_view bytes;
-        const char* meaning;
-    };
-    constexpr const char* utf32 = "is UTF-32 text; save it as UTF-8";
-    static constexpr std::array<Signature, 10> signatures{{
-        {0, "CAIRNSNP", "is a backup of a whole cluster; use cairn restore"},
-        {0, "\x1f\x8b", "is compressed with gzip; use gzip -dc FILE | cairn import"},
-        {0, "\x28\xb5\x2f\xfd", "is compressed with zstd; use zstd -dc FILE | cairn import"},
-        {0, "\xfd\x37zXZ", "is compressed with xz; use xz -dc FILE | cairn import"},
-        {4, "1AY&SY", "is compressed with bzip2; use bzip2 -dc FILE | cairn import"},
-        {0, "PK\x03\x04", "is a ZIP archive; unpack it first"},
-        {257, "ustar\0"sv, "is a tar archive; unpack it first"},
-        {16, "\xed\xda\x0c\xed",
-         "is a snapshot of etcd; use cairn backup --from-etcd on its server"},
-        {0, "\xff\xfe\0\0"sv, utf32},
-        {0, "\0\0\xfe\xff"sv, utf32},
-    }};
-    for (const auto& [offset, bytes, meaning] : signatures) {
-        if (head.substr(std::min(offset, head.size())).starts_with(bytes)) {
-            throw Failure(report.source() + " " + meaning);
-        }
-    }
-    // The tag and the length of a response's header, and the tag of its cluster id.
-    if (head.size() > 2 && head[0] == '\n' && head[2] == '\x08') {
-        throw Failure(report.source() +
-                      " looks like the output of etcdctl -w protobuf; use etcdctl get -w json");
-    }
-}
-
 }  // namespace
 
 void unify_line_ends(std::string& chunk, bool& is_after_return) {
@@ -96,10 +61,9 @@ void unify_line_ends(std::string& chunk, bool& is_after_return) {
 Spool decode_file(int descriptor, const InputReport& report) {
     std::string chunk;
     read_chunk(descriptor, report, chunk);
-    refuse_other_files(chunk, report);
     const Encoding encoding = encoding_of(chunk);
     Spool text;
-    Utf16Decoder decoder;
+    std::string undecoded;  // a chunk can end between the two units of a character
     Progress progress("read", 0, "lines");
     InputPosition place;
     bool is_after_return = false;
@@ -107,9 +71,10 @@ Spool decode_file(int descriptor, const InputReport& report) {
         const bool is_last = chunk.size() < chunk_bytes;
         bool is_valid = true;
         if (encoding != Encoding::bytes) {
-            const std::string units = std::exchange(chunk, {});
-            is_valid = append_from_utf16(units, encoding, decoder, chunk) &&
-                       (!is_last || decoder.is_complete());
+            undecoded += std::exchange(chunk, {});
+            const std::size_t left_bytes = append_from_utf16(undecoded, encoding, chunk);
+            undecoded.erase(0, undecoded.size() - left_bytes);
+            is_valid = left_bytes <= (is_last ? 0 : sizeof(char16_t));
         }
         unify_line_ends(chunk, is_after_return);
         const std::string_view good = std::string_view(chunk).substr(0, chunk.find('\0'));
@@ -117,8 +82,9 @@ Spool decode_file(int descriptor, const InputReport& report) {
         place.line += lines;
         if (good.size() < chunk.size()) {
             throw Failure(report.place_text(place) +
-                          ": a NUL byte: the file is binary, or mixes UTF-16 with other text; to "
-                          "store it as one value, use cairn set NAME --file FILE");
+                          ": a NUL byte: the file is binary, compressed, UTF-32, or UTF-16 without "
+                          "a byte order mark; save it as UTF-8 text, or store it as one value with "
+                          "cairn set NAME --file FILE");
         }
         if (!is_valid) {
             throw Failure(report.place_text(place) +

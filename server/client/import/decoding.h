@@ -34,8 +34,9 @@ class PieceLimit {
     std::size_t backslash_count_ = 0;  // in those
 };
 
-// Reads `descriptor` to its end. UTF-16 becomes UTF-8, and every line end "\n"; other bytes stay.
-// Throws Failure, with the name that `report` has for the file, if it isn't text.
+// Reads `descriptor` to its end. UTF-16 with a byte order mark becomes UTF-8, and every line end
+// "\n"; other bytes stay. Throws Failure, with the name that `report` has for the file, if it isn't
+// text.
 Spool decode_file(int descriptor, const InputReport& report);
 
 // Turns each line end into "\n". `is_after_return` carries over from one chunk to the next.

@@ -6,6 +6,7 @@
 #include "fsm/text.h"
 #include "raft/disk/file_system.h"
 #include "server/base/expected.h"
+#include "server/client/documents/utf16.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/formats.h"
 
@@ -90,10 +91,9 @@ bool convert_latin1(std::string& line) {
 }
 
 server::Expected<> unescape_property(std::string_view text, std::string& out) {
-    constexpr const char* half_pair = "a \\u escape is only half of a surrogate pair";
-    Utf16Decoder decoder;
     while (!text.empty()) {
-        if (text.starts_with("\\u")) {
+        std::u16string units;
+        while (text.starts_with("\\u")) {
             const std::string_view digits = text.substr(2, 4);
             std::uint16_t unit = 0;
             if (std::from_chars(digits.data(), digits.data() + digits.size(), unit, 16).ptr -
@@ -102,22 +102,22 @@ server::Expected<> unescape_property(std::string_view text, std::string& out) {
                 return server::Error::invalid(
                     "\\u needs four hexadecimal digits; write a backslash as \\\\");
             }
-            if (!decoder.take(unit, out)) {
-                return server::Error::invalid(half_pair);
-            }
+            units += static_cast<char16_t>(unit);
             text.remove_prefix(6);
-        } else if (!decoder.is_complete()) {
-            return server::Error::invalid(half_pair);
-        } else if (text.size() >= 2 && text.front() == '\\') {
+        }
+        if (append_from_utf16(units, out) != 0) {
+            return server::Error::invalid("a \\u escape is only half of a surrogate pair");
+        }
+        if (text.size() >= 2 && text.front() == '\\') {
             const std::size_t found = std::string_view("tnrf").find(text[1]);
             out += found != std::string_view::npos ? "\t\n\r\f"[found] : text[1];
             text.remove_prefix(2);
-        } else {
+        } else if (!text.empty()) {
             out += text.front();
             text.remove_prefix(1);
         }
     }
-    return decoder.is_complete() ? server::Expected<>() : server::Error::invalid(half_pair);
+    return {};
 }
 
 // Whether the value, as it is written, looks like a Windows path that loses a backslash.

@@ -14,6 +14,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/client/documents/setting.h"
+#include "server/client/documents/utf16.h"
 #include "server/client/processes/spring_json.h"
 #include "server/client/values/listing.h"
 
@@ -82,7 +83,7 @@ std::optional<std::string> variable_fault(const std::string& name, std::string_v
                "that, add --allow " + name;
     }
     if (bytes.find('\0') != std::string_view::npos) {
-        return bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")
+        return encoding_of(bytes) != Encoding::bytes
                    ? "can't be a variable: its value is UTF-16; save the file as UTF-8"
                    : "can't be a variable: its value has a NUL byte";
     }

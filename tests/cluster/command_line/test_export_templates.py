@@ -111,13 +111,17 @@ def test_each_form_of_a_setting_can_replace_each_other(cluster, directory, name)
 
 def test_an_edit_keeps_the_encoding(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    for file, encoding, text in (("a.yaml", "utf-16", "z: 😀\r\na: 1\n"), ("a.json", "utf-16-be", '{"z":"é","a":1}'),
+    for file, encoding, text in (("a.yaml", "utf-16", "z: 😀\r\na: 1\n"), ("a.json", "utf-16-be", '\ufeff{"z":"é","a":1}'),
                                  ("a.properties", "latin-1", "z=é\ra=1\r"), ("a.toml", "utf-8-sig", "z = 'é'\na = 1")):
         (path := folder.home / file).write_bytes(text.encode(encoding))
         folder.cairn("sync", path, name)
         folder.change({"a": "2"})
         folder.cairn("export", name, "--output", path)
         assert path.read_bytes() == text.replace("1", "2").encode(encoding)
+    (path := folder.home / "unmarked.json").write_bytes('{"a":1}'.encode("utf-16-le"))
+    for status, *command in ((1, "sync", path, name), (0, "set", f"{name}/a.json", "--file", path),
+                             (0, "export", name, "--output", path)):
+        assert "UTF-16 without a byte order mark" in folder.cairn(*command, status=status)
 
 
 def test_other_parsers_agree_after_random_edits(cluster, directory, name):

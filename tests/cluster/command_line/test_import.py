@@ -99,8 +99,10 @@ def test_every_format_as_people_save_it(cluster: harness.Cluster, name: str) -> 
 def test_other_files_get_advice(cluster: harness.Cluster, directory: str) -> None:
     backup = os.path.join(directory, "backup")
     done(cairn(ports_of(cluster), "backup", backup))
-    for path, advice in ((backup, "cairn restore"), (directory, "cairn sync"), (backup + "s", "No such file"),
-                         (save(directory, "a.gz", gzip.compress(b"A=1\n")), "gzip -dc"),
+    for path, advice in ((backup, "is binary"), (directory, "cairn sync"), (backup + "s", "No such file"),
+                         (save(directory, "a.gz", gzip.compress(b"A=1\n")), "compressed"),
+                         (save(directory, "le.env", "A=1\n".encode("utf-16-le")), "UTF-16 without a byte order mark"),
+                         (save(directory, "be.env", "A=1\n".encode("utf-16-be")), "UTF-16 without a byte order mark"),
                          (save(directory, "a.ini", b"a=1\n"), "cairn set NAME --file FILE"),
                          (save(directory, "a.env", b"A=1\nB\nC='\n"), "a.env:3: ")):
         refused(load(cluster, "", path), advice)
@@ -124,7 +126,7 @@ def test_the_output_of_other_commands_is_named(cluster: harness.Cluster, name: s
             ("/app/conf\na.b=1\nc.d=2\n", "plain output of etcdctl get"),
             ("app/conf\na.b=1\nc.d=2\n", "add -w json"),
             ('"ClusterID" : 1\n"Key" : "a.b"\n', "-w fields"),
-            ("\n\x04\x08\x01\x18\x02", "-w protobuf"),
+            ("\n\x04\x08\x01\x18\x02", "--format"),
             ("+----+\n| ID |\n", "is a table"),
             ("<!DOCTYPE html>\n<p>a.b=1\n", "HTML page"),
             ("HTTP/1.1 200 OK\nx.y: 1\n", "HTTP headers"),

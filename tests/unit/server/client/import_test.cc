@@ -93,13 +93,13 @@ TEST_CASE("import: encodings and line ends") {
                     {"\xef\xbb\xbfx\n\xef\xbb\xbfy\n", "x|y|"},
                     {filler + "\r\nb", filler + "|b|"},
                     {"\xff\xfex\0\r\0\n\0\xfc\0"s, "x|ü|"},
-                    {"x\0=\0"s, "x=|"},
-                    {"\0x\0="s, "x=|"},
+                    {"x\0=\0"s, "line 1: a NUL byte"},
+                    {wide + "\xde\0\0x"s, "line 1: invalid UTF-16"},
                     {wide + "\xd8\x3d\xde\0"s, filler.substr(0, filler.size() / 2 - 1) + "😀|"},
                     {"\xff\xfex\0\n\0y"s, "line 2: invalid UTF-16"},
                     {"\xfe\xff\xd8\x3d", "line 1: invalid UTF-16"},
                     {"x=1\n\xff\xfey\0"s, "line 2: a NUL byte"},
-                    {"\xff\xfe\0\0x\0\0\0"s, "standard input is UTF-32"}});
+                    {"\xff\xfe\0\0x\0\0\0"s, "line 1: a NUL byte"}});
 }
 
 TEST_CASE("import: .env") {
