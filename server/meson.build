@@ -381,7 +381,7 @@ library_options = {
   'implicit_include_directories': false,
   'cpp_pch': 'base/precompiled.h',
   'cpp_args': pch_arguments,
-  'dependencies': [boost_asio, openssl, nghttp2, liburing, libyaml, proto, nlohmann_json, cli11, spdlog],
+  'dependencies': [boost_asio, openssl, nghttp2, liburing, libyaml, zlib, proto, nlohmann_json, cli11, spdlog],
 }
 
 # What reads options, or waits for a cluster or a process, is optimized only in packages. That halves the time to compile it.

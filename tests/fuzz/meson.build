@@ -8,7 +8,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '-D_GLIBCXX_ASSERTIONS',
     '-Wno-overlength-strings',  # the dashboard's files
   ]
-  fuzz_dependencies = [boost_asio, openssl, nghttp2, liburing, proto, nlohmann_json, spdlog]
+  fuzz_dependencies = [boost_asio, openssl, nghttp2, liburing, zlib, proto, nlohmann_json, spdlog]
   fuzz_override = ['optimization=1', 'debug=false']
 
   fuzz_raft_sources = files(
