@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "server/base/percent.h"
-#include "server/client/api/reason.h"
 
 namespace cairn::client {
 
@@ -12,14 +11,6 @@ bool CertificateList::read(const Json& json) {
     unknown_stores = member_of(json, "unknown_stores");
     unnamed_count = number_of(json, "unnamed");
     return certificates.is_array();
-}
-
-void ListCertificates::explain(Asked& asked) {
-    if (problem_reason(asked.reply) == Reason::no_such_certificate) {
-        asked.verdict.exit_status = exit_not_found;
-    } else if (asked.verdict.exit_status == exit_not_found || is_unexplained_404(asked.reply)) {
-        mark_too_old(asked, "list, reserve or release certificate names");
-    }
 }
 
 bool ChangedCertificate::read(const Json& json) {

@@ -21,7 +21,6 @@ struct ListCertificates {
     static constexpr Repeat repeat = Repeat::harmless;
 
     static server::HttpQuestion http() { return {.target = "/v1/certificates"}; }
-    static void explain(Asked& asked);
 };
 
 struct ChangedCertificate {
@@ -38,7 +37,6 @@ struct ChangeCertificate {
     bool releases = false;
 
     server::HttpQuestion http() const;
-    static void explain(Asked& asked) { ListCertificates::explain(asked); }
 };
 
 }  // namespace cairn::client

@@ -123,14 +123,6 @@ HttpQuestion Authenticate::http() const {
     return json_request("POST", "/v1/authenticate", {{"name", name}, {"password", password}});
 }
 
-// An older node doesn't know the path, or doesn't read the body of a client without a token.
-void Authenticate::explain(Asked& asked) {
-    const Reason reason = problem_reason(asked.reply);
-    if (reason == Reason::no_such_path || reason == Reason::token_required) {
-        mark_too_old(asked, "sign in with a password");
-    }
-}
-
 bool UserList::read(const Json& json) {
     is_enabled = member_of(json, "enabled") == true;
     users = member_of(json, "users");
@@ -142,9 +134,7 @@ void add_max_version(HttpQuestion& question) {
 }
 
 void explain_store_failure(Asked& asked) {
-    if (asked.verdict.exit_status == exit_not_found || is_unexplained_404(asked.reply)) {
-        mark_too_old(asked, "have stores");
-    } else if (problem_reason(asked.reply) == Reason::no_such_store && !asked.verdict.unknown) {
+    if (problem_reason(asked.reply) == Reason::no_such_store && !asked.verdict.unknown) {
         asked.verdict.exit_status = exit_not_found;
     }
 }
@@ -182,14 +172,6 @@ HttpQuestion GetStore::http() const {
     return {.target = "/v1/stores/" + name + (with_digest ? "?details=true" : "")};
 }
 
-void GetStore::explain(Asked& asked) const {
-    if (asked.reply.status == 405) {
-        mark_too_old(asked, "suspend or move stores");
-    } else {
-        explain_store_failure(asked);
-    }
-}
-
 HttpQuestion CreateStore::http() const {
     Json body{{"name", name}};
     if (max_bytes) {
@@ -223,22 +205,8 @@ HttpQuestion UpdateStore::http() const {
     return json_request("PATCH", "/v1/stores/" + name + (force ? "?force=true" : ""), body);
 }
 
-void UpdateStore::explain(Asked& asked) const {
-    if (problem_reason(asked.reply) == Reason::unknown_member) {
-        mark_too_old(asked, "suspend or move stores");
-    } else {
-        explain_store_failure(asked);
-    }
-}
-
 HttpQuestion DeleteStore::http() const {
     return {.method = "DELETE", .target = "/v1/stores/" + name + (force ? "?force=true" : "")};
-}
-
-void ListPositions::explain(Asked& asked) const {
-    if (asked.reply.status == 404) {
-        mark_too_old(asked, "back up all stores at once");
-    }
 }
 
 HttpQuestion GetBackup::http() const {

@@ -38,7 +38,6 @@ struct Identity {
 struct GetIdentity {
     using Result = Identity;
     static constexpr Repeat repeat = Repeat::harmless;
-    static constexpr const char* ability = "identify its clients";
 
     static server::HttpQuestion http() { return {.target = "/v1/whoami"}; }
 };
@@ -78,7 +77,6 @@ struct RaisedVersion {
 struct RaiseClusterVersion {
     using Result = RaisedVersion;
     static constexpr Repeat repeat = Repeat::harmless;
-    static constexpr const char* ability = "finish an upgrade";
 
     static server::HttpQuestion http() {
         return {.method = "POST", .target = "/v1/cluster/upgrade"};
@@ -152,7 +150,6 @@ struct Authenticate {
     std::string password;
 
     server::HttpQuestion http() const;
-    static void explain(Asked& asked);
 };
 
 struct UserList {
@@ -170,7 +167,7 @@ struct ListUsers {
     static server::HttpQuestion http() { return {.target = "/v1/users"}; }
 };
 
-// Distinguishes a missing store from a node that is too old to have stores.
+// Gives a missing store exit_not_found, because the store is the subject of the request.
 void explain_store_failure(Asked& asked);
 
 struct StoreList {
@@ -210,7 +207,7 @@ struct GetStore {
     bool with_digest = false;
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
+    static constexpr auto explain = explain_store_failure;
 };
 
 struct CreateStore {
@@ -241,7 +238,7 @@ struct UpdateStore {
     bool force = false;  // resumes a store that may serve in another cluster
 
     server::HttpQuestion http() const;
-    void explain(Asked& asked) const;
+    static constexpr auto explain = explain_store_failure;
 };
 
 struct DeleteStore {
@@ -259,7 +256,6 @@ struct ListPositions {
     static constexpr Repeat repeat = Repeat::harmless;
 
     static server::HttpQuestion http() { return {.target = "/v1/cluster/backup/stores"}; }
-    void explain(Asked& asked) const;
 };
 
 // Only nodes of release 59b16ae read this header. Without it, they leave comments and users out of

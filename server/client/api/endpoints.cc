@@ -56,11 +56,6 @@ std::string reason_of(const server::HttpReply& reply, const Json& problem) {
         return "this looks like a port of the etcd API; use the address of --http, or for an etcd "
                "cairn backup --from-etcd";
     }
-    if (is_too_old_for(reply, "name")) {
-        return "this name needs a newer version of Cairn; upgrade the cluster, or use 1 to 512 "
-               "bytes of UTF-8 without control characters and without empty, \".\" or \"..\" parts "
-               "between slashes";
-    }
     const std::string detail = string_of(problem, "detail");
     return (detail.empty() ? "HTTP status " + std::to_string(reply.status)
                            : server::printable(detail.substr(0, detail_bytes_max))) +
@@ -80,14 +75,6 @@ bool says_more(const server::HttpReply& later, const server::HttpReply& earlier)
 
 }  // namespace
 
-bool is_unexplained_404(const server::HttpReply& reply) {
-    if (reply.status != 404) {
-        return false;
-    }
-    const Json problem = parse_json(reply.body);
-    return string_of(problem, "code").empty() && !is_from_etcd(reply, problem);
-}
-
 Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before) {
     const bool is_whole = reply.failure.empty();
     if (is_whole && (reply.status == 200 || reply.status == 201)) {
@@ -99,10 +86,11 @@ Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before
     // A server error that doesn't say whether a write was applied leaves that open.
     const bool is_open = is_whole ? may_succeed && reply.status != 429 && outcome != "not_applied"
                                   : reply.may_have_arrived;
-    // These say nothing about a value, although their status is 404.
-    const bool is_misdirected = is_from_etcd(reply, problem) ||
-                                (is_whole && is_unexplained_404(reply)) ||
-                                problem_reason(reply) == Reason::no_such_store;
+    // These say nothing about a value, although their status is 404. A proxy's error has no code.
+    const bool is_misdirected =
+        is_from_etcd(reply, problem) ||
+        (is_whole && reply.status == 404 && string_of(problem, "code").empty()) ||
+        problem_reason(reply) == Reason::no_such_store;
     // These come from the state machine, so they hold for earlier attempts with the same key too.
     const bool is_decided =
         is_whole && !is_misdirected && (reply.status == 404 || reply.status == 412);

@@ -38,10 +38,6 @@ struct Verdict {
 // `unknown_before` is Verdict::unknown of the attempts before.
 Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before);
 
-// Whether a 404 lacks the code that a node's errors have. It may come from a proxy, so it says
-// nothing about a value.
-bool is_unexplained_404(const server::HttpReply& reply);
-
 struct Asked {
     server::HttpReply reply;
     Verdict verdict;

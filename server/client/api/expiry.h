@@ -29,8 +29,7 @@ class NodeClock {
 // Reads something that `token` of GetIdentity may read, because only reads return Cairn-Now.
 Asked ask_for_time(Endpoints& endpoints, const Json& token);
 
-// Replaces the content of `name` if it has this index, and keeps its expiry
-// and lease. Also works with nodes that lack `keep_expiry`, or else fails without a change.
+// Replaces the content of `name` if it has this index, and keeps its expiry and lease.
 Response<WrittenValue> rewrite_value(const std::string& name, std::uint64_t index,
                                      const std::string& bytes, Endpoints& endpoints);
 

@@ -15,8 +15,6 @@ using std::chrono::milliseconds;
 constexpr std::size_t line_bytes_max = std::size_t{1} << 30U;
 constexpr milliseconds heartbeat{1'000};
 constexpr milliseconds heartbeats_missed = 3 * heartbeat;
-// Nodes that don't know `heartbeat` send something at least every ten seconds.
-constexpr milliseconds silence_without_heartbeat{30'000};
 
 class StreamReader {
  public:
@@ -27,7 +25,7 @@ class StreamReader {
     Asked run();
 
  private:
-    server::HttpReply connect(bool with_heartbeat);
+    server::HttpReply connect();
     // False ends the connection.
     bool take_line(std::string_view line);
     bool deliver(const Json& message, std::string_view line);
@@ -42,7 +40,6 @@ class StreamReader {
     std::string cluster_ = request_.cluster.empty() ? "0" : request_.cluster;
     bool is_done_ = false;
     // These describe the current connection.
-    bool names_cluster_ = false;
     bool has_message_ = false;
     bool has_delivered_ = false;
     std::string early_gap_;  // that came before `subscribed`
@@ -51,10 +48,7 @@ class StreamReader {
 Asked StreamReader::run() {
     endpoints_.begin();
     while (true) {
-        Asked asked{.reply = connect(true), .endpoint = endpoints_.current()};
-        if (asked.reply.status == 400) {  // older nodes reject parameters that they don't know
-            asked.reply = connect(false);
-        }
+        Asked asked{.reply = connect(), .endpoint = endpoints_.current()};
         if (is_done_ || Endpoints::Clock::now() >= end_at_ || endpoints_.stop().stop_requested()) {
             return asked;
         }
@@ -75,25 +69,21 @@ Asked StreamReader::run() {
     }
 }
 
-server::HttpReply StreamReader::connect(bool with_heartbeat) {
+server::HttpReply StreamReader::connect() {
     server::HttpQuestion question = request_.http();
-    if (with_heartbeat) {
-        add_duration("heartbeat", heartbeat, question.target);
-        add_parameter("cluster", cluster_, question.target);
-    }
-    names_cluster_ = with_heartbeat;
+    add_duration("heartbeat", heartbeat, question.target);
+    add_parameter("cluster", cluster_, question.target);
     has_message_ = false;
     early_gap_.clear();
     Lines lines;
     const Lines::Sink take = [this](std::string_view line) { return take_line(line); };
-    return endpoints_.client().ask(
-        endpoints_.current(), question,
-        {.timeout = opening_time(endpoints_),
-         .silence = with_heartbeat ? heartbeats_missed : silence_without_heartbeat,
-         .end_at = end_at_,
-         .stop = endpoints_.stop(),
-         .body_end_at = &end_at_},
-        [&](std::string_view piece) { return lines.feed(piece, take); });
+    return endpoints_.client().ask(endpoints_.current(), question,
+                                   {.timeout = opening_time(endpoints_),
+                                    .silence = heartbeats_missed,
+                                    .end_at = end_at_,
+                                    .stop = endpoints_.stop(),
+                                    .body_end_at = &end_at_},
+                                   [&](std::string_view piece) { return lines.feed(piece, take); });
 }
 
 bool StreamReader::take_line(std::string_view line) {
@@ -111,11 +101,11 @@ bool StreamReader::take_line(std::string_view line) {
     const std::string type = string_of(message, "type");
     // `cluster` makes a node begin with one of these two. The sink gets the stream as it is
     // without.
-    if (is_first && names_cluster_ && type == "progress") {
+    if (is_first && type == "progress") {
         take_cluster(message);
         return true;
     }
-    if (is_first && names_cluster_ && type == "gap" && request_.kind == Subscribe::Kind::events) {
+    if (is_first && type == "gap" && request_.kind == Subscribe::Kind::events) {
         early_gap_ = line;
         return true;
     }

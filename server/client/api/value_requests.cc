@@ -176,7 +176,7 @@ bool ValuePage::read(Json json) {
 HttpQuestion ListValues::http() const {
     std::string target = "/v1/values";
     add_if_given("prefix", prefix, target);
-    // Nodes that have a history end a page at about 2 MiB, and only they are asked for details.
+    // A node ends these pages at about 2 MiB.
     const bool is_bounded = keys_only || !at.empty() || with_details || !only.empty();
     add_limit(limit, is_bounded ? page_names_max : page_values_max, target);
     add_if_given("keys_only", keys_only ? "true" : "", target);

@@ -134,7 +134,7 @@ struct ValuePage {
     Json values;
     std::vector<std::string> folders;
     std::optional<std::string> next;           // none on the last page
-    std::optional<std::uint64_t> index;        // older nodes send none
+    std::optional<std::uint64_t> index;        // the moment that the page shows
     std::optional<std::uint64_t> other_index;  // what `at` can also mean, if it is in doubt
 
     bool read(Json json);
@@ -170,7 +170,6 @@ struct Usage {
 struct GetUsage {
     using Result = Usage;
     static constexpr Repeat repeat = Repeat::harmless;
-    static constexpr const char* ability = "count values";
     std::string prefix;
     Consistency consistency = {};
 
@@ -204,7 +203,6 @@ struct ChangePage {
 struct ListChanges {
     using Result = ChangePage;
     static constexpr Repeat repeat = Repeat::harmless;
-    static constexpr const char* ability = "have a history";
     std::string prefix;
     std::string since = {};
     std::string until = {};
@@ -228,7 +226,6 @@ struct ForgetResult {
 struct Forget {
     using Result = ForgetResult;
     static constexpr Repeat repeat = Repeat::keyed;
-    static constexpr const char* ability = "have a history";
     std::string before;
     std::optional<Stopwatch> age = {};  // a duration counts back from its start
 

@@ -11,7 +11,6 @@
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/api/encoding.h"
-#include "server/client/api/reason.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -30,8 +29,7 @@ std::optional<std::string> confirm_backups(const SavedTimes& saved, const Endpoi
         // It is sent only once, because a retry would make the backups look newer than they are.
         asked = nodes.ask([&] { return request; }, Repeat::harmless, {},
                           [](const Asked& /*asked*/) { return true; });
-        if (asked.verdict.exit_status == exit_done || asked.reply.status == 404 ||
-            problem_reason(asked.reply) == Reason::cluster_too_old) {
+        if (asked.verdict.exit_status == exit_done) {
             return std::nullopt;
         }
         nodes.next(asked);

@@ -11,8 +11,7 @@ namespace cairn::client {
 
 using server::SavedTimes;
 
-// Tries each node once. Returns a warning, or none after a success and for a cluster
-// that is too old to record it.
+// Tries each node once. Returns a warning, or none after a success.
 std::optional<std::string> confirm_backups(const SavedTimes& saved, const Endpoints& endpoints);
 
 // Sets the modification time of the file to the oldest of the times, of which there must be one.

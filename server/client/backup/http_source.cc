@@ -45,12 +45,6 @@ BackupAttempt HttpSource::list_stores(server::ListedPositions& positions) {
     using enum BackupAttempt::Kind;
     const std::int64_t began_ns = server::system_clock().steady_ns();
     auto list = call(endpoints_, ListPositions());
-    // Another node may have been upgraded already.
-    for (std::size_t tried = 1;
-         list.asked.reply.status == 404 && tried < endpoints_.size() && endpoints_.next(list.asked);
-         ++tried) {
-        list = call(endpoints_, ListPositions());
-    }
     for (const Json& store : list->stores) {
         server::ListedPosition& position = positions[string_of(store, "name")] = {
             string_of(store, "position"),

@@ -1,9 +1,7 @@
 #include "server/client/backup/move_checks.h"
 
 #include <algorithm>
-#include <map>
 #include <set>
-#include <utility>
 #include <vector>
 
 #include <spdlog/fmt/fmt.h>
@@ -20,21 +18,11 @@
 namespace cairn::client {
 namespace {
 
-// Releases before cluster version 23 have only these fields. `has_etcd` covers all members.
+// `client_settings` describes one node, but `has_etcd` covers all members.
 Json client_settings_of(const Json& cluster) {
     const Json& reported = member_of(cluster, "client_settings");
     Json settings = reported.is_object() ? reported : Json::object();
-    for (const auto& [field, option] : {std::pair("has_etcd", "etcd"),
-                                        {"has_client_ca", "client-ca"},
-                                        {"max_value_bytes", "max-value-bytes"},
-                                        {"max_txn_ops", "max-txn-ops"}}) {
-        if (cluster.contains(field)) {
-            settings[option] = {{"at_least", cluster[field]}};
-        }
-    }
-    if (cluster.contains("requires_client_cert")) {
-        settings["require-client-cert"] = {{"equals", cluster["requires_client_cert"]}};
-    }
+    settings["etcd"] = {{"at_least", member_of(cluster, "has_etcd")}};
     return settings;
 }
 
@@ -80,17 +68,10 @@ void require_success(const MoveSide& side, const Asked& asked) {
 }
 
 void check_move_capacity(const MoveSide& source, const MoveSide& target) {
-    const auto needed = std::max<std::uint64_t>(
-        source.version(), source.store.suspension.is_suspended ? fsm::suspended_move_version
-                                                               : fsm::suspension_version);
-    for (const MoveSide* const side : {&source, &target}) {
-        if (side->version() < needed) {
-            throw Failure(fmt::format(
-                "{} needs cluster version {}{}; upgrade its members, and run cairn "
-                "upgrade finish",
-                side->label, needed,
-                source.store.suspension.is_suspended ? " to move a suspended store" : ""));
-        }
+    if (target.version() < source.version()) {
+        throw Failure(fmt::format(
+            "{} needs cluster version {}; upgrade its members, and run cairn upgrade finish",
+            target.label, source.version()));
     }
     check_temporary_space(source.store.backup_bytes);
     const CreateStore dry_run{.name = source.store.name, .dry_run_bytes = source.store.bytes};
@@ -98,13 +79,6 @@ void check_move_capacity(const MoveSide& source, const MoveSide& target) {
 }
 
 void check_move_settings(const MoveSide& source, const MoveSide& target, bool is_forced) {
-    if (!source.cluster.all.contains("client_settings") ||
-        !target.cluster.all.contains("client_settings")) {
-        complain(
-            "warning: one side runs an older release, so check yourself that the target has "
-            "the settings that the store's clients need, such as --etcd and --allowed-origin. "
-            "A source before cluster version 22 also stays suspended if the move fails");
-    }
     const auto doubtful = missing_client_settings(source.cluster.all, target.cluster.all, true);
     if (!doubtful.empty()) {
         complain(fmt::format(
@@ -142,38 +116,25 @@ UserList users_of(const MoveSide& side) {
     Endpoints endpoints = side.session.endpoints;
     endpoints.client().choose_store(std::string(fsm::default_store_name));
     const auto users = call(endpoints, ListUsers());
-    if (users.asked.reply.status != 404) {
-        require_success(side, users.asked);
-    }
+    require_success(side, users.asked);
     return users.result;
 }
 
-// `own` is from credentials_of(). An older target doesn't check its users itself.
+// `own` is from credentials_of().
 void check_move_certificates(const MoveSide& target, const std::set<std::string>& own) {
     const auto list = call(target.session.endpoints, ListCertificates());
-    std::map<std::string, std::string> owners;
-    if (list.asked.reply.status == 404) {
-        const UserList known = users_of(target);
-        for (const Json& user : known.users) {
-            owners[string_of(user, "name")] = "user";
-        }
-    } else {
-        require_success(target, list.asked);
-        for (const Json& each : list->certificates) {
-            owners[string_of(each, "name")] = string_of(each, "owner");
-        }
-    }
-    for (const auto& [name, owner] : owners) {
+    require_success(target, list.asked);
+    for (const Json& certificate : list->certificates) {
+        const std::string name = string_of(certificate, "name");
         if (!own.contains("the certificate " + name)) {
             continue;
         }
-        if (owner == "user") {
+        if (string_of(certificate, "owner") == "user") {
             throw Failure(
                 fmt::format("the certificate {} stands for a user of the target, and a token of "
-                            "the store has it too. Give one of them another certificate, or {}",
-                            server::in_quotes(name),
-                            list ? "run cairn certificate reserve on the target"
-                                 : "upgrade the target and run cairn certificate reserve there"));
+                            "the store has it too. Give one of them another certificate, or run "
+                            "cairn certificate reserve on the target",
+                            server::in_quotes(name)));
         }
         complain(
             fmt::format("warning: the target has reserved the certificate name {}; its "

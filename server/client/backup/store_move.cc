@@ -318,13 +318,9 @@ class StoreMover {
             return false;
         }
         show_progress("restoring it on the target");
-        // An older node refuses a store that is above its quota, so copy_quota() sets the
-        // quota later.
-        const bool takes_quota = source_.store.bytes <= source_.store.quota_bytes ||
-                                 target_.version() >= fsm::suspended_move_version;
         CreateStore request{
             .name = name_, .keep_tokens = true, .move = step_of(target_, Stage::arriving)};
-        if (takes_quota && source_.store.quota_bytes != 0) {
+        if (source_.store.quota_bytes != 0) {
             request.max_bytes = source_.store.quota_bytes;
         }
         const auto store = restore_from_file(request, *backup->file, backup->file_bytes,
@@ -352,9 +348,7 @@ class StoreMover {
         const auto store = send_cancellation(source_, move_id_);
         show_progress("cancelling the move");  // only now, because the output can block
         if (!store) {
-            complain("the move isn't cancelled: " + (store.asked.reply.status == 400
-                                                         ? "the source runs an older release"
-                                                         : store.asked.verdict.reason));
+            complain("the move isn't cancelled: " + store.asked.verdict.reason);
             return;
         }
         source_.store.suspension = store->suspension;

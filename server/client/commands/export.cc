@@ -18,17 +18,6 @@
 namespace cairn::client {
 namespace {
 
-void warn_if_leases_are_missing(Endpoints& endpoints) {
-    // Reads show leases since the release that has `keep_expiry`.
-    const server::HttpReply api = endpoints.client().ask(
-        endpoints.current(), {.target = "/openapi.json"}, {.timeout = endpoints.attempt()});
-    if (api.failure.empty() && api.status == 200 &&
-        api.body.find("keep_expiry") == std::string::npos) {
-        complain(endpoints.current().text() +
-                 " is too old to export leases; tied values are exported without them");
-    }
-}
-
 class ExportCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
         add_prefix(app, request_.prefix, "Export only names that start with this");
@@ -116,7 +105,6 @@ class ExportCommand final : public ClusterCommand {
         if (!is_folder()) {
             for_each_page(request_, session,
                           [](const Json& values, bool) { print_or_throw(json_lines(values)); });
-            warn_if_leases_are_missing(session.endpoints);
             return exit_done;
         }
         std::vector<StoredValues> folders = read_folders(prefixes_, request_.at, session);

@@ -108,11 +108,7 @@ class ResumeStoreCommand final : public RequestCommand<UpdateStore, StoreCommand
                     "Add --force only if the other side is gone for good");
             }
         }
-        // Older nodes neither need `force` nor accept it.
-        auto store = call(session.endpoints, UpdateStore{.name = request_.name, .suspends = false});
-        if (request_.force && store.asked.reply.status == 409) {
-            store = call(session.endpoints, request_);
-        }
+        const auto store = call(session.endpoints, request_);
         if (store && suspension.move.stage == fsm::StoreMove::Stage::leaving) {
             if (store->may_serve_elsewhere) {
                 warn_of_move(suspension.move);
@@ -204,10 +200,6 @@ class DeleteStoreCommand final : public StoreCommand {
             asked.verdict.reason = "the store " + request_.name +
                                    (has_arrived ? " has moved to this cluster, and" : "") +
                                    " has values; to delete it with them, add --force";
-            // Only an older node refuses to delete a store that has moved away.
-            if (has_left(store)) {
-                asked = call(session.endpoints, DeleteStore{request_.name, true}).asked;
-            }
         }
         return report_response(session, asked, "deleted store " + request_.name + "\n");
     }

@@ -10,7 +10,6 @@
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
-#include "server/client/api/reason.h"
 #include "server/client/commands/command.h"
 #include "server/client/session/members.h"
 #include "server/client/terminal/cluster_text.h"
@@ -67,19 +66,6 @@ class CreateTokenCommand final : public RequestCommand<CreateToken> {
     int run(Session& session) override {
         make_new_output_private();
         auto [asked, token] = call(session.endpoints, request_);
-        const auto explain = [](Asked& refused, const char* feature, const char* option) {
-            if (is_too_old_for(refused.reply, feature)) {
-                refused.verdict.reason = fmt::format("{} is too old for {}; no token was created",
-                                                     refused.endpoint.text(), option);
-            }
-        };
-        if (request_.max_bytes != 0) {
-            explain(asked, "max_bytes", "--max-bytes");
-        }
-        if (request_.backup) {
-            explain(asked, "backup", "--backup");
-        }
-        explain(asked, "certificate", "--certificate");
         if (asked.reply.status == 409 && !request_.admin && request_.common_name.empty()) {
             asked.verdict.reason += " To create an administrator's token, use --admin.";
         }

@@ -83,11 +83,7 @@ server::HttpQuestion ApplyPlan::http() const {
 }
 
 bool is_beyond_node(const Asked& asked) {
-    // The oldest nodes send no reasons.
-    const Reason reason = problem_reason(asked.reply);
-    return !asked.verdict.unknown &&
-           (reason == Reason::too_many_changes || reason == Reason::no_such_path ||
-            (asked.reply.status == 404 && reason == Reason::none));
+    return !asked.verdict.unknown && problem_reason(asked.reply) == Reason::too_many_changes;
 }
 
 }  // namespace cairn::client

@@ -46,7 +46,7 @@ struct ApplyPlan {
     server::HttpQuestion http() const;
 };
 
-// Whether the node has done nothing, because it lacks the route or the plan is too large for it.
+// Whether the node has done nothing, because the plan is too large for it.
 bool is_beyond_node(const Asked& asked);
 
 }  // namespace cairn::client

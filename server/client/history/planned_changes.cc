@@ -20,7 +20,6 @@ namespace {
 // reads it.
 struct SpooledWriteHeader {
     std::uint64_t index;
-    std::size_t replaced_bytes;
     std::int64_t growth_bytes;
     std::int64_t expire_ns;  // 0: none
     std::size_t name_bytes;
@@ -97,7 +96,6 @@ void PlannedChanges::add_change(const plan::Item& item) {
             .name = item.name,
             .value = bytes_if_any(wanted),
             .index = now ? now->index : 0,
-            .replaced_bytes = now ? now->bytes.size() : 0,
             .growth_bytes = quota_bytes(item.name, wanted) - quota_bytes(item.name, now)};
         if (!item.source.empty()) {
             write.partner = {item.source, wanted->index, item.is_rename, source_growth_bytes};
@@ -178,7 +176,6 @@ void PlannedChanges::keep(const BatchOperation& operation, std::int64_t expire_n
     const BatchOperation::Partner partner = operation.partner.value_or(BatchOperation::Partner());
     const SpooledWriteHeader head{
         .index = operation.index.value_or(0),
-        .replaced_bytes = operation.replaced_bytes,
         .growth_bytes = operation.growth_bytes,
         .expire_ns = expire_ns,
         .name_bytes = operation.name.size(),
@@ -206,7 +203,6 @@ BatchOperation PlannedChanges::operation_at(std::size_t position, bool has_check
         .value =
             has_value ? std::optional(std::string_view(record_).substr(names_bytes)) : std::nullopt,
         .index = head.index,
-        .replaced_bytes = head.replaced_bytes,
         .growth_bytes = head.growth_bytes};
     if (const bool is_deleted = head.partner_growth_bytes != 0;
         head.partner_name_bytes != 0 && (is_deleted || has_checks)) {

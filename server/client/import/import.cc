@@ -113,8 +113,6 @@ Plan Import::read_plan() {
 
 void Import::apply(Plan& plan) {
     Target target(session_.endpoints);
-    // A real run leaves that to the node, which waits a little for the end of an upgrade.
-    target.limits().check_comment(options_.dry_run ? options_.comment : "");
     plan.finish([&target](const Entry& entry) { return target.is_expired(entry); });
     check_entries(plan, target);
     print_report(report_);
@@ -126,9 +124,9 @@ void Import::apply(Plan& plan) {
 
 // Reports names that the token may not write, and values that are too large.
 void Import::check_entries(const Plan& plan, Target& target) {
-    WriteLimits& limits = target.limits();
+    const WriteLimits& limits = target.limits();
     std::optional<Asked> refusal;
-    std::optional<std::size_t> max_bytes;
+    const std::size_t max_bytes = limits.max_value_bytes().value_or(SIZE_MAX);
     plan.visit([&](const Entry& entry, bool is_overruled) {
         if (is_overruled || target.is_expired(entry)) {
             return true;
@@ -139,20 +137,16 @@ void Import::check_entries(const Plan& plan, Target& target) {
             refusal = refusal ? refusal : forbidden_write(name);
             return true;
         }
-        if (!max_bytes) {
-            max_bytes = limits.max_value_bytes(entry.name, plan.totals().largest_value_bytes)
-                            .value_or(SIZE_MAX);
-        }
-        if (entry.value.size() > *max_bytes) {
+        if (entry.value.size() > max_bytes) {
             report_.error(
                 entry.place, entry.name,
                 fmt::format(
                     "the value is too large: it has {} bytes; the limit is {} (--max-value-bytes)",
-                    entry.value.size(), *max_bytes));
-            refusal = refusal ? refusal : oversized_write(*max_bytes);
+                    entry.value.size(), max_bytes));
+            refusal = refusal ? refusal : oversized_write(max_bytes);
         }
         // The totals usually show that all other entries pass, so the scan can stop early.
-        return plan.totals().largest_value_bytes > *max_bytes ||
+        return plan.totals().largest_value_bytes > max_bytes ||
                !limits.may_write(plan.totals().common_prefix, true);
     });
     if (refusal && options_.json) {

@@ -26,7 +26,7 @@
 namespace cairn::client::importing {
 namespace {
 
-// For clusters without large transactions.
+// Up to this size, an import most likely takes one transaction.
 constexpr std::size_t small_batch_bytes_max = std::size_t{256} << 10U;
 
 class Writer {
@@ -202,8 +202,6 @@ void for_each_batch(const Plan& plan, const char* verb, Target& target, Tally& t
                     const std::function<void(std::vector<Entry>)>& sink) {
     BatchWriter sizes(target.endpoints());
     sizes.fit_to(target.limits());
-    const bool is_old_cluster = sizes.operations_max() == fsm::small_transaction_operations_max;
-    const std::size_t batch_bytes_max = is_old_cluster ? small_batch_bytes_max : sizes.bytes_max();
     Progress progress(verb, plan.totals().count);
     std::vector<Entry> batch;
     std::size_t batch_bytes = 0;
@@ -217,10 +215,8 @@ void for_each_batch(const Plan& plan, const char* verb, Target& target, Tally& t
         } else {
             const std::size_t bytes = entry.name.size() + entry.value.size() + entry.lease.size();
             const std::size_t count = batch.size();
-            // Older clusters get the leases in a transaction before the one that uses them.
             if (count > 0 &&
-                (count == sizes.operations_max() || batch_bytes + bytes > batch_bytes_max ||
-                 (is_old_cluster && batch.back().lease.empty() != entry.lease.empty()))) {
+                (count == sizes.operations_max() || batch_bytes + bytes > sizes.bytes_max())) {
                 sink(std::exchange(batch, {}));
                 progress.advance(count, std::exchange(batch_bytes, 0));
             }

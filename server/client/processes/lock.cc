@@ -32,7 +32,7 @@ using server::ns_per_ms;
 using std::chrono::milliseconds;
 
 constexpr std::int64_t for_ever = std::numeric_limits<std::int64_t>::max();
-// Older nodes keep a stream open while they are cut off, so a wait begins anew after this time.
+// The watch of a held lock begins anew after this time.
 constexpr milliseconds wait_per_stream{30'000};
 // A waiter notices a frozen node only when its response is late.
 constexpr milliseconds wait_per_request{3'000};
@@ -163,12 +163,8 @@ std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up
     bool was_full = false;
     for (Candidacy candidacy;;) {
         create.idempotency_key = candidacy.idempotency_key;
-        Asked asked = waits ? create_in_turn(create, give_up_at_ns, endpoints) : Asked();
-        // Older nodes have no queue.
-        const bool was_queued = waits && problem_reason(asked.reply) != Reason::unknown_parameter;
-        if (!was_queued) {
-            asked = call(endpoints, create).asked;
-        }
+        const Asked asked = waits ? create_in_turn(create, give_up_at_ns, endpoints)
+                                  : call(endpoints, create).asked;
         if (asked.verdict.exit_status == exit_done) {
             if (auto held = confirm(options, written_index(asked), candidacy, endpoints)) {
                 return held;
@@ -192,11 +188,6 @@ std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up
         }
         if (asked.verdict.exit_status == exit_condition) {
             endpoints.mark_served();
-            if (!was_queued) {
-                wait_until(options, std::min(left, wait_per_stream), endpoints,
-                           [](const Json& value) { return !value_bytes(value); });
-                candidacy = {};  // the node would repeat its refusal
-            }
         }
     }
 }

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include <spdlog/fmt/fmt.h>
-
 #include "server/base/printable.h"
 #include "server/client/api/json.h"
 #include "server/client/terminal/failure.h"
@@ -23,14 +21,7 @@ Asked send_to_node(Session& session, const server::Endpoint& node, const char* m
 
 // Whether the only obstacle of a waiting node is that it can't reach this one.
 bool misses_only_node(const Json& response, std::uint64_t id) {
-    if (response.contains("awaited_nodes")) {
-        return response["awaited_nodes"] == Json::array({id});
-    }
-    // Releases before cluster version 23 lack that field, and list their obstacles in this form.
-    const std::string detail = string_of(response, "detail");
-    return detail.starts_with(fmt::format("Node {} at ", id)) &&
-           detail.find(". Node ") == std::string::npos &&
-           detail.find("--join") == std::string::npos;
+    return member_of(response, "awaited_nodes") == Json::array({id});
 }
 
 void add_to_survey(const Asked& asked, std::uint64_t stopped_id, NodeSurvey& survey) {

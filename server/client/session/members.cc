@@ -35,9 +35,6 @@ std::optional<server::Endpoint> member_address(const Connection& connection, con
 
 NodeFailure node_failure(const server::HttpReply& reply) {
     const Verdict verdict = judge(reply, Repeat::harmless, false);
-    if (verdict.exit_status == exit_not_found || is_unexplained_404(reply)) {
-        return {"it is too old to report its clients; upgrade it", exit_refused};
-    }
     return verdict.exit_status == exit_done
                ? NodeFailure{"something else responds at its address"}
                : NodeFailure{verdict.reason, verdict.exit_status, reply.failure.empty()};

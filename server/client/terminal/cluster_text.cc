@@ -7,7 +7,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/types.h"
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
@@ -40,21 +39,16 @@ std::string versions_text(const Json& members) {
     return text;
 }
 
-// Lines of the status; none if the node doesn't report the cluster version.
 std::string upgrade_text(const Json& cluster) {
     const std::string version = shown(cluster, "cluster_version");
     const Json& upgrade = member_of(cluster, "upgrade");
     if (!upgrade.is_object()) {
-        return version.empty() ? ""
-                               : "upgrade  none in progress; cluster version " + version + "\n";
+        return "upgrade  none in progress; cluster version " + version + "\n";
     }
-    std::string text =
-        fmt::format("upgrade  from cluster version {} to {}; you can go back until {}\n", version,
-                    shown(upgrade, "next_version"),
-                    upgrade.contains("finishes_at") ? shown(upgrade, "finishes_at")
-                    : number_of(cluster, "cluster_version") < fsm::last_undelayed_version
-                        ? "all members are upgraded"
-                        : "it is finished");
+    std::string text = fmt::format(
+        "upgrade  from cluster version {} to {}; you can go back until {}\n", version,
+        shown(upgrade, "next_version"),
+        upgrade.contains("finishes_at") ? shown(upgrade, "finishes_at") : "it is finished");
     for (const auto& [field, why] : {std::pair("older_members", "runs an older release"),
                                      std::pair("silent_members", "doesn't respond")}) {
         for (const Json& member : member_of(upgrade, field)) {
@@ -122,18 +116,13 @@ std::string limit_origin_text(const Json& members, std::uint64_t max_bytes) {
     return is_mixed && !ids.empty() ? fmt::format("; the limit is that of {} {}", node, ids) : "";
 }
 
-// A line of the status; none if the node is too old to count.
 std::string data_text(const Json& cluster) {
     const Json usage = total_usage(cluster);
-    if (!usage.is_object()) {
-        return {};
-    }
     const std::uint64_t max_bytes = number_of(usage, "max_bytes");
-    return fmt::format("data     {}, {} value{}{}\n", use_text(usage), shown(usage, "values"),
-                       number_of(usage, "values") == 1 ? "" : "s",
-                       max_bytes == 0
-                           ? "; no limit until all members support it"
-                           : limit_origin_text(member_of(cluster, "members"), max_bytes));
+    return fmt::format(
+        "data     {}, {} value{}{}\n", use_text(usage), shown(usage, "values"),
+        number_of(usage, "values") == 1 ? "" : "s",
+        max_bytes == 0 ? "" : limit_origin_text(member_of(cluster, "members"), max_bytes));
 }
 
 // A line of the status: the oldest backup, and the stores without one. Empty if that isn't known.

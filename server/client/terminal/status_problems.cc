@@ -37,33 +37,9 @@ bool is_said_better(const Json& cluster, const Json& member, const std::string& 
             has_store([](const Json& store) { return number_of(store, "leader") == 0; }));
 }
 
-// An earlier release has no list, but some fields for the same.
-StatusProblems problems_of_earlier_release(const Json& member) {
-    StatusProblems problems;
-    if (const std::string reason = shown(member, "not_ready_reason"); !reason.empty()) {
-        problems.push_back({reason, reason != "The store is suspended."});
-    }
-    if (const std::string disk = shown(member, "disk_problem"); !disk.empty()) {
-        problems.push_back({"Its disk is " + disk + "; its log says more."});
-    }
-    if (member_of(member, "only_in_memory") == true) {
-        problems.push_back(
-            {"It can't repair its files, and only its memory has the data. Don't stop it, and see "
-             "\"Corrupt or missing files\" in the manual."});
-    }
-    if (number_of(member, "short_histories") > 0) {
-        problems.push_back(
-            {"It lacks space for recent history; enlarge its disk or raise --history-bytes."});
-    }
-    return problems;
-}
-
 StatusProblems problems_of_member(const Json& cluster, const Json& member) {
-    if (!member.contains("problems")) {
-        return problems_of_earlier_release(member);
-    }
     StatusProblems problems;
-    for (const Json& problem : member["problems"]) {
+    for (const Json& problem : member_of(member, "problems")) {
         std::string advice = shown(problem, "advice");
         if (member.contains("http")) {
             boost::replace_all(advice, "THIS_NODE", shown(member, "http"));

@@ -5,7 +5,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/transaction.h"
 #include "server/base/base64.h"
 #include "server/base/json_text.h"
 #include "server/client/api/reason.h"
@@ -35,12 +34,6 @@ void append_compact_value(std::string_view bytes, std::string& json) {
     json += '"';
 }
 
-// A put with `prev_index` returns the old value, and a transaction can't return many large ones.
-bool needs_own_check(const BatchOperation& operation) {
-    return operation.value && operation.replaced_bytes >
-                                  fsm::returned_bytes_max / fsm::small_transaction_operations_max;
-}
-
 void append_partner(const BatchOperation::Partner& partner, std::string& json) {
     json += partner.is_deleted ? R"({"delete":{)" : R"({"check":{)";
     server::append_bytes_member("name", partner.name, json);
@@ -48,14 +41,11 @@ void append_partner(const BatchOperation::Partner& partner, std::string& json) {
         fmt::format(R"(,"{}":{}}}}})", partner.is_deleted ? "prev_index" : "index", partner.index);
 }
 
-void append_batch_operation(const BatchOperation& operation, bool has_own_check,
-                            std::string& json) {
+void append_batch_operation(const BatchOperation& operation, std::string& json) {
     std::string name;
     server::append_bytes_member("name", operation.name, name);
     std::string condition;
-    if (operation.index && has_own_check) {
-        json += fmt::format(R"({{"check":{{{},"index":{}}}}},)", name, *operation.index);
-    } else if (operation.index) {
+    if (operation.index) {
         condition = *operation.index == 0 ? R"(,"create":true)"
                                           : fmt::format(R"(,"prev_index":{})", *operation.index);
     }
@@ -86,9 +76,8 @@ BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t 
         const BatchOperation operation = source.at(first + batch.count);
         const std::size_t size_before = batch.operations.size();
         batch.operations += batch.count == 0 ? "" : ",";
-        const bool has_own_check = gets_prev_values() && needs_own_check(operation);
-        append_batch_operation(operation, has_own_check, batch.operations);
-        operations += (has_own_check ? 2U : 1U) + (operation.partner ? 1U : 0U);
+        append_batch_operation(operation, batch.operations);
+        operations += operation.partner ? 2U : 1U;
         if (batch.count > 0 &&
             (operations > operations_max_ || batch.operations.size() > bytes_max_)) {
             batch.operations.resize(size_before);
@@ -111,7 +100,7 @@ void BatchWriter::fit_to(std::size_t max_value_bytes) {
 
 void BatchWriter::fit_to(const WriteLimits& limits) {
     operations_max_ = cluster_operations_max_ = limits.max_operations();
-    if (const std::optional<std::size_t> max_value_bytes = limits.stated_value_bytes()) {
+    if (const std::optional<std::size_t> max_value_bytes = limits.max_value_bytes()) {
         fit_to(*max_value_bytes);
     }
 }
@@ -125,9 +114,7 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
         }
         Batch batch = batch_at(source, done);
         const std::size_t size_bytes = batch.operations.size();
-        batch.operations
-            .insert(0, gets_prev_values() ? R"({"operations":[)" : envelope_without_prev_values)
-            .append("]}");
+        batch.operations.insert(0, envelope_without_prev_values).append("]}");
         auto [asked, committed] =
             call(endpoints_, Transaction{.body = batch.operations, .comment = comment_});
         if (asked.verdict.exit_status == exit_done) {

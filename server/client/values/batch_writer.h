@@ -33,8 +33,7 @@ struct BatchOperation {
     std::optional<std::string_view> value = {};  // none: the name is deleted
     // The index that the name must have. 0: it must not exist. None: there is no condition.
     std::optional<std::uint64_t> index = {};
-    std::size_t replaced_bytes = 0;  // of the value with that index
-    std::int64_t growth_bytes = 0;   // as quotas count them; only for forecasts
+    std::int64_t growth_bytes = 0;  // as quotas count them; only for forecasts
     // The value leaves a lease, so this must precede that lease's deletion.
     bool leaves_lease = false;
     bool keeps_expiry = false;
@@ -62,7 +61,7 @@ class BatchWriter {
     // Receives each applied transaction. Returns false if the response is malformed.
     using CommitSink = std::function<bool(std::size_t count, const CommitResult&)>;
 
-    // Every transaction gets the comment. Until fit_to(), they suit clusters of all versions.
+    // Every transaction gets the comment. Until fit_to(limits), they have few operations.
     explicit BatchWriter(Endpoints& endpoints, std::string comment = {})
         : endpoints_(endpoints), comment_(std::move(comment)) {}
 
@@ -91,10 +90,6 @@ class BatchWriter {
     };
 
     Batch batch_at(const BatchSource& source, std::size_t first) const;
-    // Older clusters return the values that puts with a condition replace.
-    bool gets_prev_values() const {
-        return cluster_operations_max_ <= fsm::small_transaction_operations_max;
-    }
 
     Endpoints& endpoints_;
     std::string comment_;

@@ -60,7 +60,6 @@ BatchOperation planned_operation(std::string name, const StoredValue* stored,
     if (stored != nullptr) {
         operation.index = stored->index;
         operation.leaves_lease = !stored->lease.empty() && !keeps_expiry;
-        operation.replaced_bytes = stored->bytes.size();
         operation.growth_bytes -= counted(stored->bytes, stored->lease);
     }
     return operation;
@@ -156,12 +155,9 @@ void PlanWriter::check() {
     if (plan_.count == 0 || (!options_.dry_run && smallest.fitting(plan_, 0) == plan_.count)) {
         return;
     }
-    // A real run leaves that to the node, which waits a little for the end of an upgrade.
-    limits().check_comment(options_.dry_run ? options_.comment : "");
     std::string allowed;
     std::string forbidden;
     std::size_t largest_bytes = 0;
-    std::size_t total_bytes = 0;
     for (std::size_t at = plan_.count; at-- > 0;) {
         const BatchOperation operation = plan_.at(at);
         (limits().may_write(operation.name) ? allowed : forbidden) = operation.name;
@@ -169,7 +165,6 @@ void PlanWriter::check() {
             (limits().may_write(partner->name) ? allowed : forbidden) = partner->name;
         }
         largest_bytes = std::max(largest_bytes, operation.value.value_or("").size());
-        total_bytes += operation.name.size() + operation.value.value_or("").size();
     }
     if (allowed.empty() && options_.dry_run) {
         // Read-only tokens are meant for previews and for detecting drift.
@@ -179,13 +174,9 @@ void PlanWriter::check() {
     if (!forbidden.empty()) {
         throw RequestFailure{forbidden_write(forbidden), {}};
     }
-    // The limit for a value also decides whether one transaction can take them all.
-    if (const auto max_bytes =
-            limits().max_value_bytes(allowed, options_.atomic ? total_bytes : largest_bytes)) {
-        if (largest_bytes > *max_bytes) {
-            throw RequestFailure{oversized_write(*max_bytes), {}};
-        }
-        writer_.fit_to(*max_bytes);
+    if (const auto max_bytes = limits().max_value_bytes();
+        max_bytes && largest_bytes > *max_bytes) {
+        throw RequestFailure{oversized_write(*max_bytes), {}};
     }
     announce();
     if (options_.dry_run || transactions_ > 1) {

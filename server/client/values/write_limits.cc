@@ -11,7 +11,6 @@
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
 #include "server/client/session/session.h"
-#include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -67,14 +66,7 @@ WriteLimits::WriteLimits(Endpoints& endpoints)
     if (cluster_.reply.status == 0 || cluster_.reply.status == 401) {
         throw RequestFailure{cluster_, {}};
     }
-    const auto identity = call(endpoints_, GetIdentity());
-    token_ = member_of(identity->all, "token");
-    // On older nodes, only a session shows a token its own grants. It expires unused.
-    if (identity.asked.reply.status == 404 && cluster_.reply.status == 200) {
-        token_ =
-            parse_json(endpoints_.ask({.method = "POST", .target = "/v1/session"}, Repeat::harmless)
-                           .reply.body);
-    }
+    token_ = member_of(call(endpoints_, GetIdentity())->all, "token");
 }
 
 const NodeClock& WriteLimits::clock() const {
@@ -95,41 +87,9 @@ std::size_t WriteLimits::max_operations() const {
                                    fsm::transaction_operations_max);
 }
 
-void WriteLimits::check_comment(std::string_view comment) const {
-    // Comments came with the same cluster version as large transactions.
-    if (!comment.empty() && cluster_.reply.status == 200 &&
-        max_operations() == fsm::small_transaction_operations_max) {
-        throw Failure(no_comments_text);
-    }
-}
-
-std::optional<std::size_t> WriteLimits::stated_value_bytes() const {
+std::optional<std::size_t> WriteLimits::max_value_bytes() const {
     const std::size_t stated = number_of(status_, "max_value_bytes");
     return stated != 0 ? std::optional(stated) : std::nullopt;
-}
-
-std::optional<std::size_t> WriteLimits::max_value_bytes(const std::string& name,
-                                                        std::size_t needed_bytes) {
-    if (const std::optional<std::size_t> stated = stated_value_bytes()) {
-        return stated;
-    }
-    Json put = with_bytes("name", name);
-    put["prev_index"] = (std::uint64_t{1} << 53U) - 1;  // no value ever has this index
-    // The sizes grow, so that a huge value isn't sent in vain.
-    for (std::size_t bytes = 1; bytes < needed_bytes;) {
-        bytes = std::min(needed_bytes, std::max(4 * bytes, std::size_t{2} << 20U));
-        put["value"] = std::string(bytes, 'x');
-        const std::string body = R"({"operations":[{"put":)" + put.dump() + "}]}";
-        Asked asked = call(endpoints_, Transaction{body}, {.is_harmless = true}).asked;
-        const unsigned status = asked.reply.status;
-        if (status == 413) {
-            return stated_max_value_bytes(asked.reply).value_or(bytes - 1);
-        }
-        if (status != 200 && status != 412 && status != 507) {
-            throw RequestFailure{std::move(asked), {}};
-        }
-    }
-    return std::nullopt;
 }
 
 std::vector<Quota> WriteLimits::quotas() {
@@ -193,7 +153,7 @@ bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
             const auto page = call(
                 endpoints_, ListValues{.prefix = root, .only = "expiring,tied", .after = *after});
             if (!page || --pages_left == 0) {
-                return page.asked.reply.status != 400;  // an older node lacks the filter
+                return true;
             }
             for (const Json& value : page->values) {
                 if (FoundValue found;
@@ -210,8 +170,8 @@ bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
 }
 
 bool WriteLimits::read_comments(const std::string& prefix) {
-    // This bounds the time and the memory. Older clusters have no comments.
-    std::size_t pages_left = max_operations() > fsm::small_transaction_operations_max ? 1000 : 0;
+    // This bounds the time and the memory.
+    std::size_t pages_left = 1000;
     for (const std::string& root : readable_roots(prefix)) {
         for (std::optional<std::string> after = ""; after && pages_left > 0; --pages_left) {
             const auto page =

@@ -1,6 +1,5 @@
 // What a cluster lets this client write: rights, the size of a value and of a transaction, and
-// quotas. Finding that out takes only reads, except on older nodes. A limit that can't be read
-// isn't checked.
+// quotas. Finding that out takes only reads. A limit that can't be read isn't checked.
 //
 // For the main thread; blocks.
 #pragma once
@@ -45,14 +44,8 @@ class WriteLimits {
 
     // Returns how many operations one transaction can have.
     std::size_t max_operations() const;
-    // Throws Failure if there is a comment, and the cluster says that it can't store any.
-    void check_comment(std::string_view comment) const;
-
-    // Older nodes don't state their --max-value-bytes.
-    std::optional<std::size_t> stated_value_bytes() const;
-    // Returns none if an older node accepts `needed_bytes`. Such a node is sent a write of `name`
-    // whose condition can't hold. Throws RequestFailure.
-    std::optional<std::size_t> max_value_bytes(const std::string& name, std::size_t needed_bytes);
+    // Returns the node's --max-value-bytes.
+    std::optional<std::size_t> max_value_bytes() const;
 
     // Reads the current usage. Only the cluster's administrators can see the usage of all stores.
     std::vector<Quota> quotas();

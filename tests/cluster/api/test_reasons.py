@@ -1,10 +1,7 @@
-"""Every error has a reason, and the command line decides by it. test_service_rules.py checks the other transports."""
+"""Every error has a reason. test_service_rules.py checks the other transports."""
 import json
 import re
 from pathlib import Path
-
-from commands import cairn, done, edit
-from stand_in import StandIn
 
 SERVER = Path(__file__).resolve().parents[3] / "server"
 
@@ -52,37 +49,3 @@ def test_errors_with_one_code_have_different_reasons(cluster, name):
     for reason, size in (("value_too_large", (1 << 20) + 1), ("body_too_large", 9 << 20)):
         problem = client.put(name, "x" * size).json
         assert (problem["reason"], problem["max_value_bytes"]) == (reason, 1 << 20), problem
-
-
-def test_edit_decides_by_the_reason_and_without_one_by_the_text(cluster, name, directory):
-    cluster.wait_for_transactions()
-    client = cluster.nodes[0].client()
-    old_text = "keep_expiry is not available yet: every member must run a version of Cairn that supports it."
-    problem = {}
-
-    def respond(request):
-        if "keep_expiry" in request.path:
-            return request.answer(503, {"outcome": "not_applied", **problem})
-        headers = {key: request.headers[key] for key in ("Content-Type", "If-Match") if key in request.headers}
-        answer = cluster.nodes[0].client().request(request.command, request.path, request.body or None, headers)
-        return request.answer(answer.status, answer.body)
-
-    with StandIn(respond) as node:
-        for problem, expected in (({"reason": "cluster_too_old", "detail": "Other words."}, "new"),
-                                  ({"detail": old_text}, "new"),
-                                  ({"reason": "of_a_newer_version", "detail": old_text}, "old")):
-            client.put(name, "old", ttl="1h")
-            result = edit([node.port], name, directory, "new", *(("--timeout", "1s") if expected == "old" else ()))
-            stored = client.get(name).json
-            assert stored["value"] == expected and "expire" in stored, (problem, result)
-
-
-def test_only_a_node_without_reasons_is_too_old_for_an_option():
-    rule = 'Each grant must be {"prefix":"app/","access":"read"}.'
-    problem = {}
-    with StandIn(lambda request: request.answer(400, problem)) as node:
-        for options, detail in ((("--write", "a/", "--max-bytes", "1MB"), rule), (("--backup",), rule),
-                                (("--read", "a/", "--certificate", "ci"), 'The body has an unknown member "certificate".')):
-            for problem in ({"detail": detail}, {"detail": detail, "reason": "invalid_request"}):
-                result = cairn([node.port], "token", "create", "ci", *options)
-                assert done(result, 1) == b"" and (b"is too old for" in result.stderr) == ("reason" not in problem), result

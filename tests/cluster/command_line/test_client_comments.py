@@ -12,7 +12,7 @@ from commands import bash, cairn, done, endpoints, lines_of, ports_of
 from folders import fill, refused
 from plan_commands import last_index
 from quotas import limited, usage
-from stand_in import StandIn, older_node
+from stand_in import StandIn
 
 FORGED = "one\nindex 1  by admin\r\x1b[2J\u202e\u0085"
 SHOWN = '"one\\nindex 1  by admin\\r\\x1b[2J\\u202e\\u0085"'
@@ -62,22 +62,6 @@ def test_a_bad_comment_is_a_usage_error(directory):
             refused(cairn([node.port], *words, "-m", "é" * 250 + "x"), "has 501 bytes; the limit is 500", status=2)
             refused(cairn([node.port], *words, "-m", os.fsdecode(b"\xff")), "is not UTF-8", status=2)
         assert not node.asked
-
-
-def test_an_older_cluster_drops_no_comment(cluster, name, directory):
-    client, ports = plans.ready(cluster), ports_of(cluster)
-    then = plans.write(client, {f"{name}/first": "1"})
-    with older_node(cluster.nodes[0]) as node:
-        for words, stdin in writing_commands(name, directory, then):
-            before = plans.listed(client, f"{name}/")
-            has_dry_run = words[0] not in ("set", "update", "txn", "delete")
-            for more in ((), ("--dry-run",))[:1 + has_dry_run]:
-                refused(cairn([node.port], *words, *more, "-m", "why", stdin=stdin), "too old to store comments")
-            assert plans.listed(client, f"{name}/") == before, words
-            done(cairn(ports, *words, stdin=stdin))
-    with StandIn(lambda request: request.answer(503, {"reason": "cluster_too_old", "outcome": "not_applied"})) as node:
-        refused(cairn([node.port], "set", "a", "1", "-m", "why"), "too old to store comments", "cairn upgrade finish")
-        assert len(node.asked) == 1
 
 
 def test_a_comment_stays_text(cluster, name):

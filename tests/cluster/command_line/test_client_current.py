@@ -94,26 +94,23 @@ def test_vanished_names_are_found_over_several_gaps():
     assert lines[-4:] == ["5\tvalue\tc\t2", "90\tnot set\ta", "90\tnot set\taa", "90\tnot set\tb"], lines
 
 
-def test_the_cluster_is_named_and_older_nodes_are_asked_as_they_expect():
-    def newer(request):
+def test_the_cluster_is_named_to_each_node():
+    def first(request):
         progress = {"type": "progress", "cursor": "0", "cluster": "ab"}
         streams = [[progress], [progress, value("a", "1", "7"), {**progress, "cursor": "8"}],
                    [{"type": "gap", "cursor": "0", "cluster": "cd"}]]
-        request.stream(*streams[len(new.asked) - 1])
+        request.stream(*streams[len(one.asked) - 1])
 
-    def older(request):
-        if "heartbeat" in request.path:
-            request.reject_parameter("heartbeat")
-        else:
-            request.stream(*([value("a", "2", "9")] if "cursor" in request.path else []))
+    def second(request):
+        request.stream(*([value("a", "2", "9")] if "cursor" in request.path else []))
 
-    with StandIn(newer) as new, StandIn(older) as old:
-        printed = done(cairn([new.port, old.port], "watch", "a", "--json", "--count", "3"))
+    with StandIn(first) as one, StandIn(second) as two:
+        printed = done(cairn([one.port, two.port], "watch", "a", "--json", "--count", "3"))
     assert [json.loads(line) for line in printed.splitlines()] == [
         value("a", "1", "7"), value("a", "2", "9"), {"type": "gap", "cursor": "0"}]
-    assert [target.partition("?")[2] for target in new.asked] == [
+    assert [target.partition("?")[2] for target in one.asked] == [
         "heartbeat=1s&cluster=0", "heartbeat=1s&cluster=ab", "cursor=9&heartbeat=1s&cluster=ab"]
-    assert old.asked[1::2] == ["/v1/watch/a", "/v1/watch/a?cursor=8"]
+    assert two.asked == ["/v1/watch/a?heartbeat=1s&cluster=ab", "/v1/watch/a?cursor=8&heartbeat=1s&cluster=ab"]
 
 
 def test_events_begin_with_subscribed_also_before_a_gap(cluster, name):

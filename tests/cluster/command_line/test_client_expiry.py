@@ -94,29 +94,3 @@ def test_import_goes_by_the_clock_of_the_nodes():
     with StandIn(respond) as node:
         done(cairn([node.port], "import", stdin=lines_of({"name": "a", "value": "x", "expire": in_seconds(-1800)})))
     assert 1700_000 < int(json.loads(sent[-1])["operations"][0]["put"]["ttl"].removesuffix("ms")) < 1802_000, sent
-
-
-def test_an_older_node_unties_nothing_in_silence(cluster, name, directory):
-    client = tie(cluster, name)
-    hides_leases = True
-
-    def older(request):
-        if request.path == "/openapi.json":
-            return request.answer(200, {})
-        if "keep_expiry" in request.path:
-            return request.reject_parameter("keep_expiry")
-        headers = {key: request.headers[key] for key in ("Content-Type", "If-Match") if key in request.headers}
-        answer = cluster.nodes[0].client().request(request.command, request.path, request.body or None, headers)
-        return request.answer(answer.status, {k: v for k, v in answer.json.items() if k != "lease" or not hides_leases})
-
-    with StandIn(older) as node:
-        done(edit([node.port], f"{name}/lease", directory, "new"))
-        assert client.get(f"{name}/lease").json.keys() >= {"expire"} and client.get(f"{name}/lease~").status == 404
-        refused = edit([node.port], f"{name}/a", directory, "new")
-        assert refused.returncode == 1 and b"has a lease" in refused.stderr, refused
-        assert client.get(f"{name}/a").json["value"] == "first"
-        assert b"too old to export leases" in cairn([node.port], "export", name).stderr
-        hides_leases = False  # an upgraded node, while other members are not
-        done(edit([node.port], f"{name}/a", directory, "new"))
-    after = client.get(f"{name}/a").json
-    assert (after["value"], after["lease"]) == ("new", f"{name}/lease") and "expire" in after, after

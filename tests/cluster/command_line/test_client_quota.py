@@ -55,19 +55,6 @@ def test_token_with_max_bytes(make_cluster):
     assert result.returncode == 1 and b'1024 bytes under "b/"' in result.stderr, result
 
 
-def test_a_node_without_limits():
-    def respond(request):
-        if request.command == "POST":
-            return request.answer(400, {"detail": 'Each grant must be {"prefix":"app/","access":"read"}.'})
-        return request.answer(404, {"detail": "This path does not exist."})
-
-    with StandIn(respond) as node:
-        for arguments in (("token", "create", "ci", "--write", "a/", "--max-bytes", "1MB"), ("usage",)):
-            node.asked.clear()
-            result = cairn([node.port], *arguments)
-            assert done(result, 1) == b"" and b"is too old" in result.stderr and len(node.asked) == 1, result
-
-
 def test_usage_shows_the_largest_folders_first(make_cluster):
     cluster = limited(make_cluster, 1 << 20)
     ports, node = ports_of(cluster), cluster.nodes[0]

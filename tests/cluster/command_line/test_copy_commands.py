@@ -9,7 +9,7 @@ from commands import ALL_BYTES, cairn, done, ports_of
 from folders import refused
 from plan_commands import before_write, each_planner, last_index, lines_of
 from plans import numbered
-from stand_in import StandIn, older_node
+from stand_in import StandIn, small_node
 
 
 def prepare_folders(client, folder):
@@ -113,7 +113,7 @@ def test_steps_keep_a_value_and_its_source_together(cluster, name):
         source, target = f"{name}/{command}/a/", f"{name}/{command}/b/"
         plans.write(client, numbered(source, 200, "mine"))
         interfere = before_write(3, lambda _, source=source: client.put(f"{source}00150", "theirs"))
-        with older_node(cluster.nodes[0], interfere) as node:
+        with small_node(cluster.nodes[0], interfere) as node:
             refused(cairn([node.port], command, source, target), f'"{source}00150" meanwhile', "128 of 200 changes")
             assert plans.contents(client, target) == numbered("", 128, "mine")
             assert len(plans.contents(client, source)) == (200 if command == "copy" else 72)

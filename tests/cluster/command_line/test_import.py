@@ -15,7 +15,7 @@ from audit_log import AuditLog
 from client import parse_time
 from commands import cairn, done, lines_of, ports_of
 from quotas import limited
-from stand_in import StandIn, older_node
+from stand_in import StandIn
 
 Result = subprocess.CompletedProcess[bytes]
 
@@ -217,10 +217,6 @@ def test_a_dry_run_knows_the_quotas_of_store_and_token(make_cluster) -> None:
     cluster = limited(make_cluster, 400_000)
     large, small = "x" * 300_000, ""
     done(load(cluster, f"B={large}\n"))
-    with older_node(cluster.nodes[0]) as node:  # there, each large value has a transaction of its own
-        for text, status in ((f"A={large}\nB={small}\n", 1), (f"B={small}\nA={large}\n", 0)):
-            for more in (("--dry-run",), ()):
-                assert cairn([node.port], "import", "--replace", *more, stdin=text.encode()).returncode == status
     both_runs(cluster, f"B={large}\nA={large}\n", 1, "--replace")
     both_runs(cluster, f"B={large}\nA={small}\n", 0, "--replace")
     cluster.require_tokens()
@@ -328,26 +324,20 @@ def test_what_the_cluster_would_refuse_is_found_first(make_cluster) -> None:
         assert done(load(cluster, text, "--replace", CAIRN_TOKEN=team)) == b"imported 131 values\n"
 
 
-def test_an_older_node_gets_one_probe_and_unreadable_usage_refuses_nothing() -> None:
-    probes = []
-
+def test_unreadable_usage_refuses_nothing() -> None:
     def respond(request) -> None:
         path = request.path.split("?")[0]
-        if b"prev_index" in request.body:
-            probes.append(request)
-            request.answer(413 if len(request.body) > 1000 else 412, {"max_value_bytes": 900})
-        elif path == "/v1/session":
-            request.answer(201, {"grants": [{"access": "write", "prefix": "K", "max_bytes": 1}]})
+        if path == "/v1/whoami":
+            request.answer(200, {"store": "default", "token": {"grants": [{"access": "write", "prefix": "K", "max_bytes": 1}]}})
         else:
-            request.answer(404 if path in ("/v1/whoami", "/v1/usage") else 200, {})
+            request.answer(403 if path == "/v1/usage" else 200, {"max_value_bytes": 900})
 
     many = "".join(f"K{number}=value\n" for number in range(300))
     with StandIn(respond) as node:
         for more, status, text in (("", 0, b"quota was not checked"), ("L=\n", 1, b"may not write"),
                                    (f"K={'x' * 1000}\n", 1, b"the limit is 900")):
-            probes.clear()
             result = cairn([node.port], "import", stdin=(many + more).encode())
-            assert (result.returncode, len(probes)) == (status, 1) and text in result.stderr, result
+            assert result.returncode == status and text in result.stderr, result
 
 
 def test_a_failure_while_writing_says_where_it_stopped() -> None:

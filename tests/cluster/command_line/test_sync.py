@@ -7,7 +7,7 @@ import pathlib
 import cluster as harness
 from commands import ALL_BYTES, cairn, done
 from folders import files_in, fill, prepare, refused, stored
-from stand_in import StandIn, older_node
+from stand_in import StandIn, small_node
 
 
 @harness.quick
@@ -66,22 +66,22 @@ def test_another_writer_makes_it_fail(cluster, name, directory):
 
 def test_a_large_change_is_announced(cluster, name, directory):
     _, ports = prepare(cluster)
-    with older_node(cluster.nodes[0]) as node:
-        older = [node.port]
+    with small_node(cluster.nodes[0]) as node:
+        small = [node.port]
         fill(directory, {f"{i:03}": b"1" for i in range(129)})
-        refused(cairn(older, "sync", directory, name, "--atomic"), "129 changes are too many", "nothing was changed")
+        refused(cairn(small, "sync", directory, name, "--atomic"), "129 changes are too many", "nothing was changed")
         fill(directory, {"zz": b"x" * (2**20 + 1)})
-        for through in (older, ports):
+        for through in (small, ports):
             refused(cairn(through, "sync", directory, name, "--keys-only"), '"zz" has 1.0 MiB', "too large",
                     "nothing was changed")
         assert not stored(ports, name)
         os.remove(os.path.join(directory, "zz"))
-        result = cairn(older, "sync", directory, name, "--json")
+        result = cairn(small, "sync", directory, name, "--json")
         assert result.returncode == 0 and b"they take 2" in result.stderr, result
         first, *_, counts = map(json.loads, result.stdout.splitlines())
         assert first == {"change": "create", "name": f"{name}/000"} and counts["created"] == 129 == len(stored(ports, name))
         fill(directory, {f"{i:03}": b"2" for i in range(128)})
-        done(cairn(older, "sync", directory, name, "--atomic"))
+        done(cairn(small, "sync", directory, name, "--atomic"))
 
 
 def test_large_values_are_replaced_at_once(cluster, name, directory):

@@ -65,23 +65,20 @@ def proxy(node, before=lambda request: None, edit=str):
     return StandIn(respond)
 
 
-def older_node(node, before=lambda request: None):
-    """Like proxy(), but as a release without large transactions, comments, and the routes that make plans."""
+def small_node(node, before=lambda request: None):
+    """Like proxy(), but it takes 128 operations and makes no plans. So a few values make a command plan and write in steps."""
     def respond(request):
-        path, _, query = request.path.partition("?")
-        body = json.loads(request.body) if path == "/v1/txn" else {"operations": []}
+        path = request.path.partition("?")[0]
         if path in ("/v1/undo", "/v1/revert", "/v1/copy", "/v1/rename"):
-            request.answer(404, {"code": "NOT_FOUND", "reason": "no_such_path", "detail": "This path does not exist."})
-        elif "comment=" in query:
-            request.reject_parameter("comment")
-        elif list(body) != ["operations"] or len(body["operations"]) > 128:
-            request.answer(400, {"detail": "This release has only small transactions.", "outcome": "not_applied"})
+            request.answer(409, {"code": "CONFLICT", "reason": "too_many_changes", "detail": "The plan is too large."})
+        elif path == "/v1/txn" and len(json.loads(request.body)["operations"]) > 128:
+            request.answer(400, {"detail": "The transaction has too many operations.", "outcome": "not_applied"})
         elif not before(request):
             client = node.client()
             sent = {key: request.headers[key] for key in ("Authorization", "Content-Type") if key in request.headers}
             answer = client.request(request.command, request.path, request.body or None, sent)
             client.close()
-            hidden = path == "/v1/cluster" and {key: each for key, each in answer.json.items() if key != "max_operations"}
+            status = path == "/v1/cluster" and {**answer.json, "max_operations": 128}
             kept = [(key, answer.headers[key]) for key in ("Cairn-Index", "Cairn-Now") if key in answer.headers]
-            request.answer(answer.status, hidden or answer.body, headers=kept)
+            request.answer(answer.status, status or answer.body, headers=kept)
     return StandIn(respond)

@@ -14,7 +14,7 @@ from client import wait_until
 from commands import ALL_BYTES, cairn, done, start
 from folders import files_in, prepare, refused, stored
 from plan_commands import before_write, last_index, lines_of, take_back
-from stand_in import StandIn, older_node, proxy
+from stand_in import StandIn, proxy, small_node
 
 ODD = os.fsdecode(b"\x1b[2J\xff")
 
@@ -87,8 +87,6 @@ def test_command_lines():
         assert "at=2026-12-26T13:05:00." in urllib.parse.unquote(printed.stdout.decode()), printed
         assert done(run("complete", "rev")).startswith(b"revert\t") and b"--to\t" in done(run("complete", "revert", "--t"))
         assert not node.asked
-        for words in (("changes",), ("undo", "5"), ("forget", "--before", "5")):
-            refused(run(*words), "too old to have a history")
 
 
 def test_reads_at_a_moment(cluster, name, directory):
@@ -156,7 +154,7 @@ def test_undo_checks_all_names_first(cluster, name):
     client.put(f"{name}/199", "brief")
     client.delete(f"{name}/199")
     bulk.write(cluster.nodes[0], [f"{name}/busy"] * 1100)  # more than a page of other changes
-    with older_node(cluster.nodes[0]) as node:
+    with small_node(cluster.nodes[0]) as node:
         for through, more in itertools.product((ports, [node.port]), ((), ("--dry-run",))):
             refused(cairn(through, "undo", index, *more), '/199" has changed since', "nothing was changed",
                     f"cairn revert {name}/ --to {int(index) - 1} --dry-run", status=4)
@@ -262,7 +260,7 @@ def test_steps_say_how_far_they_got(cluster, name):
     client, ports = prepare(cluster)
     bulk.write(cluster.nodes[0], (f"{name}/{i:03}" for i in range(300)))
     index = delete_prefix(client, f"{name}/")
-    with older_node(cluster.nodes[0], before_write(3, lambda _: client.put(f"{name}/299", "theirs"))) as node:
+    with small_node(cluster.nodes[0], before_write(3, lambda _: client.put(f"{name}/299", "theirs"))) as node:
         refused(cairn([node.port], "undo", str(index), "--atomic"), "300 changes are too many")
         result = cairn([node.port], "undo", str(index))
     refused(result, "they take 3", '/299" meanwhile', "256 of 300 changes were applied",
@@ -278,7 +276,7 @@ def test_steps_say_how_far_they_got(cluster, name):
         is_interrupted.wait(20 * harness.slowness)
 
     revert = ("revert", name, "--to", str(index - 1), "--keys-only")
-    with older_node(cluster.nodes[0], before_write(1, wait_for_interrupt)) as node, start([node.port], *revert) as reverting:
+    with small_node(cluster.nodes[0], before_write(1, wait_for_interrupt)) as node, start([node.port], *revert) as reverting:
         assert has_arrived.wait(20 * harness.slowness)
         reverting.send_signal(signal.SIGINT)
         is_interrupted.set()
@@ -319,7 +317,7 @@ def test_rights_quotas_and_forget(make_cluster):
     for first in (0, 100):
         then = transact(client, *(put(f"a/{i:03}", "x") for i in range(first, first + 100)))
     index = delete_prefix(client, "a/")
-    with older_node(cluster.nodes[0]) as node:
+    with small_node(cluster.nodes[0]) as node:
         for through, cause in ((ports, "30000 bytes"), ([node.port], "would exceed the quota")):
             refused(cairn(through, "undo", str(both), environment=team), "can't read 1 of the changes")
             refused(cairn(through, "undo", str(index), environment=partial), "nothing was changed")
@@ -330,7 +328,7 @@ def test_rights_quotas_and_forget(make_cluster):
     transact(client, put("a/z", "x" * 100_000))
     grants[0]["max_bytes"] = 50_000
     enough = {"CAIRN_TOKEN": client.request("POST", "/v1/tokens", {"name": "enough", "grants": grants}).json["token"]}
-    with older_node(cluster.nodes[0]) as node:
+    with small_node(cluster.nodes[0]) as node:
         result = cairn([node.port], "revert", "a", "--to", str(then), environment=enough)
     assert b"created 201, updated 0, deleted 1" in result.stdout, result
 
@@ -361,11 +359,11 @@ def test_one_command_takes_back_all_batches(cluster, name, directory):
     lines = "".join(json.dumps({"name": f"{name}/{i:03}", "value": "new"}) + "\n" for i in range(300)).encode()
     for words in (("sync", directory, name, "--prune"), ("import", "--replace")):
         before = contents(ports, name)
-        with older_node(cluster.nodes[0], before_write(2, lambda _: client.put(f"{name}/by-{words[0]}", "theirs"))) as node:
+        with small_node(cluster.nodes[0], before_write(2, lambda _: client.put(f"{name}/by-{words[0]}", "theirs"))) as node:
             result = cairn([node.port], *words, stdin=lines)
         after = contents(ports, name)
         assert result.returncode == 0 and after["000"] == after["299"] == "new", result
-        with older_node(cluster.nodes[0]) as node:
+        with small_node(cluster.nodes[0]) as node:
             undone = take_back([node.port], result)
             assert contents(ports, name) == {**before, f"by-{words[0]}": "theirs"}
             redone = take_back([node.port], undone)

@@ -218,19 +218,19 @@ def test_a_terminal_is_redrawn(etcd_cluster):
         assert b"TOKEN" in screen and b"NAME" in screen, screen
 
 
-def test_nodes_that_are_too_old_or_down_are_named():
+def test_nodes_that_fail_or_are_down_are_named():
     def respond(request):
         if request.path.startswith("/v1/cluster"):
             ports = (new.port, old.port, harness.free_port())
             members = [{"id": i + 1, "http": f"127.0.0.1:{port}"} for i, port in enumerate(ports)]
             request.answer(200, {"node": 2, "members": members})
         else:
-            request.answer(404, {"code": "NOT_FOUND"})
+            request.answer(500, {"detail": "It has failed."})
 
     with StandIn(lambda request: request.answer(200, {"node": 1, "clients": [], "names": []})) as new:
         with StandIn(respond) as old:
             text = done(cairn([old.port], "top", "--once")).decode()
-            assert "on node 1\nWithout node 2: it is too old" in text and "Without node 3: " in text, text
+            assert "on node 1\nWithout node 2: It has failed." in text and "Without node 3: " in text, text
             report = json.loads(done(cairn([old.port], "top", "--once", "--json")))
             assert report["nodes"] == [1] and [each["node"] for each in report["missing"]] == [2, 3], report
 

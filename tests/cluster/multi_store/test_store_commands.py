@@ -138,8 +138,6 @@ def test_command_lines():
         assert b"/v1/raw/a?store=b" in done(run("get", "a", "--store", "b", "--curl"))
         assert b"-X PATCH" in done(run("store", "update", "a", "--max-bytes", "1MB", "--curl"))
         assert not node.asked
-        refused(run("store", "create", "a"), "too old to have stores")
-        # An older node would ignore a header, and write to its only store.
         run("set", "a", "b", "--store", "c")
         assert node.asked[-1].endswith("&store=c"), node.asked
 

@@ -182,12 +182,13 @@ def test_a_target_that_would_refuse_the_clients_is_refused(make_cluster, directo
         assert "--lease-reads, --allowed-origin https://a.example.com, --max-connections-per-address 1000000" in output
         assert "warning: the target lacks the source's --allowed-host kv.example.com," in output
 
-        def report(settings):
+        def report(target_requires_cert):
             both.stand_in_for = lambda side, request: request.path.startswith("/v1/cluster?") and {
-                **side.nodes[0].status(), "client_settings": {}, **(settings if side is both.b else {})}
+                **side.nodes[0].status(),
+                "client_settings": {"require-client-cert": {"equals": target_requires_cert and side is both.b}}}
 
-        report({"requires_client_cert": True})
+        report(True)
         assert "--require-client-cert=false" in both.move("shop", status=1)
-        report({})
+        report(False)
         assert "the target requires one" in both.move("shop", status=1) and both.serving("shop") == [both.a]
         both.move("shop", "--force")
