@@ -37,7 +37,7 @@ std::uint64_t address_key(const net::ip::address& address) {
 }
 
 Problem too_many_connections(std::string_view detail) {
-    Problem problem = passing(Cause::overloaded, detail, Reason::too_many_connections);
+    Problem problem = passing(Reason::too_many_connections, detail);
     problem.outcome = Outcome::not_applied;
     return problem;
 }

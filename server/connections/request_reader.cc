@@ -22,7 +22,7 @@ HttpProblem body_too_large(const HttpRequest& request, const GatewayState& gatew
 }
 
 HttpProblem no_room(std::string_view detail) {
-    Problem problem = passing(Cause::overloaded, detail);
+    Problem problem = passing(Reason::overloaded, detail);
     problem.outcome = Outcome::not_applied;
     return problem;
 }

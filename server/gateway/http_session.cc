@@ -265,7 +265,7 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
     // metrics.
     if (!charge_response(response.body.capacity()) && !request.is_write &&
         request.kind() != RouteKind::metrics) {
-        std::ignore = std::exchange(response, passing(Cause::overloaded, too_much_buffered));
+        std::ignore = std::exchange(response, passing(Reason::overloaded, too_much_buffered));
         response_charge_.set(0);
     }
     if (response.problem && response.body.empty()) {  // OFREP has its own bodies for errors

@@ -91,9 +91,9 @@ void add_gateway_metrics(const GatewayStatisticsList& gateways, const Pool& pool
     add_requests(gateways, out);
     add_client_limits(pool, out);
     out.counter("cairn_http_problems_total", "HTTP error responses, by error code.");
-    for (std::size_t code = 0; code < code_count; ++code) {
+    for (std::size_t code = 0; code < code_rows.size(); ++code) {
         out.add(sum(gateways, [&](const auto& g) -> auto& { return g.problems[code]; }),
-                {{"code", std::string(name_of(static_cast<Code>(code)))}});
+                {{"code", std::string(code_rows[code].name)}});
     }
     const auto total = [&](auto member) {
         return sum(gateways, [&](const auto& g) -> auto& { return g.*member; });

@@ -12,7 +12,7 @@
 #include <string_view>
 
 #include "raft/base/statistics.h"
-#include "server/base/problem_code.h"
+#include "server/base/error_table.h"
 
 namespace cairn::server {
 
@@ -71,7 +71,7 @@ class GatewayStatistics {
     raft::Counter handshakes_failed;  // of TLS
     raft::Counter wrong_tokens;
     raft::Counter received_bytes;  // from clients, before a connection becomes a stream
-    std::array<raft::Counter, code_count> problems{};
+    std::array<raft::Counter, code_rows.size()> problems{};
     StreamStatistics streams;
 
  private:

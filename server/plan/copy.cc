@@ -47,7 +47,7 @@ Procedure<std::optional<Problem>> CopyPlanner::plan_value() {
         if (value->has_value()) {
             (*value)->is_lease = !leases->empty();
         } else if (is_source) {
-            co_return Problem{server::Cause::not_found,
+            co_return Problem{server::Reason::no_such_value,
                               "There is no value " + server::shown(name) +
                                   ". For a folder, end both names with a slash."};
         }
@@ -74,7 +74,7 @@ Procedure<std::optional<Problem>> CopyPlanner::plan_folder() {
     std::optional<Problem> problem = co_await sources.seek({});
     // With `prune`, a mistyped source would otherwise delete the whole target.
     if (!problem && after.empty() && sources.is_at_end()) {
-        problem = Problem{server::Cause::not_found,
+        problem = Problem{server::Reason::no_such_value,
                           "There are no values under " + server::shown(copy_.from) + "."};
     }
     while (!problem && (copy_.prunes || !sources.is_at_end())) {

@@ -16,15 +16,16 @@ namespace cairn::plan {
 namespace {
 
 using server::Awaitable;
-using server::Cause;
+using server::Code;
+using server::Reason;
 
 constexpr std::size_t preview_examined_max = 100'000;
 constexpr std::size_t undone_indexes_max = 10'000;  // each takes a read
 
 Problem changed_since(std::string_view name, std::string_view moment) {
-    return {Cause::wrong_index, (name.empty() ? "A value" : server::shown(name)) +
-                                    " has changed since " + std::string(moment) +
-                                    "; nothing was changed. Plan it again."};
+    return {Reason::condition_failed, (name.empty() ? "A value" : server::shown(name)) +
+                                          " has changed since " + std::string(moment) +
+                                          "; nothing was changed. Plan it again."};
 }
 
 class PlanRun {
@@ -86,7 +87,7 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
             !call_.is_dry_run && !result.has_conflicts && collector_.change_count != 0;
         problem = writes ? co_await write() : reads_.charge(response_bytes());
     }
-    if (problem && problem->cause == Cause::overloaded && reads_.exceeds_memory()) {
+    if (problem && problem->code() == Code::overloaded && reads_.exceeds_memory()) {
         co_return too_many_changes(call_.request,
                                    "The changes are too large for this node's memory.");
     }
@@ -118,8 +119,9 @@ Awaitable<std::optional<Problem>> PlanRun::plan() {
             co_return too_large();
         }
         if (!undo->ranges.empty() && undo->ranges.back().last > present_.index) {
-            co_return Problem{Cause::too_old, "The index is ahead of this cluster, which is at " +
-                                                  std::to_string(present_.index) + "."};
+            co_return Problem{Reason::index_too_old,
+                              "The index is ahead of this cluster, which is at " +
+                                  std::to_string(present_.index) + "."};
         }
     } else if (auto* const revert = std::get_if<Revert>(&call_.request.action)) {
         if (std::optional<Problem> problem = co_await resolve(*call_.to, *revert)) {
@@ -146,7 +148,7 @@ Awaitable<Result<server::ListChanges::Answer>> PlanRun::find(server::FindChanges
     Result<server::ListChanges::Answer> found = co_await service_.call(context_, std::move(query));
     // Only a denial has the line that the request needs in the audit log.
     context_.receipt.is_settled =
-        !found && end_of(found.error().cause).kind == server::RequestEnd::Kind::denied;
+        !found && end_of(found.error().reason).kind == server::RequestEnd::Kind::denied;
     co_return found;
 }
 
@@ -237,10 +239,10 @@ Awaitable<std::optional<Problem>> PlanRun::write() {
         co_return std::nullopt;
     }
     Problem problem = output.error();
-    if (problem.cause == Cause::wrong_index && !problem.failed.empty()) {
+    if (problem.status() == 412 && problem.code() == Code::conflict && !problem.failed.empty()) {
         problem.detail = changed_since(problem.failed.front().name, "it was read").detail;
     }
-    if (problem.cause == Cause::quota_exceeded && !call_.guard.comment.empty()) {
+    if (problem.code() == Code::quota_exceeded && !call_.guard.comment.empty()) {
         problem.detail += " The comment counts too, once for each value.";
     }
     co_return problem;
@@ -291,7 +293,7 @@ Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& c
                            guard.fingerprint.value_or(0)};
     const Result<server::GetOutcome::Answer> kept = co_await service.call(context, std::move(get));
     if (!kept) {
-        context.receipt.discard_preparation(kept.error().cause);
+        context.receipt.discard_preparation(kept.error().reason);
         co_return kept.error();
     }
     server::Served present = *context.receipt.served;

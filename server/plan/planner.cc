@@ -240,15 +240,14 @@ Problem too_many_changes(const Request& request, std::string_view sentence) {
         std::visit([&](const auto& action) { return lacks_flags(action, request); },
                    request.action);
     return {
-        server::Cause::conflict,
+        server::Reason::too_many_changes,
         std::string(sentence) +
             (has_other_options
                  ? " Send them in parts, with \"names\". Without your other options, this"
                  : " This") +
             " command makes them in steps: cairn " +
             std::visit([](const auto& action) { return command_words(action); }, request.action) +
-            (undo != nullptr && request.skips_conflicts ? " --skip-conflicts" : ""),
-        server::Reason::too_many_changes};
+            (undo != nullptr && request.skips_conflicts ? " --skip-conflicts" : "")};
 }
 
 }  // namespace cairn::plan

@@ -33,8 +33,8 @@ struct Planning {
 // Returns why no state allows the request.
 std::optional<Problem> check(const Request& request);
 
-// The request must have passed check(). It fails with Cause::not_found if there is nothing to plan
-// for, and with Cause::forbidden if the caller can read only a part of an undone write.
+// The request must have passed check(). It fails with Reason::no_such_value if there is nothing to
+// plan for, and with Reason::not_permitted if the caller can read only a part of an undone write.
 Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning, const Sink& sink);
 
 // Returns a change after the plan's moment, and up to `until`, that outdates the plan. `names` are

@@ -2,7 +2,7 @@
 // caller's rights.
 //
 // The planner awaits one read at a time, on the thread that runs it. A read that the caller has no
-// right to must return Cause::forbidden, because the planner may have another way.
+// right to must return Reason::not_permitted, because the planner may have another way.
 #pragma once
 
 #include <cstddef>

@@ -44,7 +44,7 @@ Procedure<std::optional<Problem>> RevertPlanner::run() {
     if (problem || has_values_ || !page_.request().after.empty() || prefix == "") {
         co_return problem;
     }
-    co_return Problem{server::Cause::not_found,
+    co_return Problem{server::Reason::no_such_value,
                       (prefix ? "There are no values under " + server::shown(*prefix)
                               : "There is no value " + server::shown(*name)) +
                           ", now or at that moment."};

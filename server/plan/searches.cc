@@ -119,7 +119,7 @@ Procedure<Result<Names>> find_leases(Reads& reads, SortedNames names) {
         if (!problem) {
             continue;
         }
-        if (problem->cause != server::Cause::forbidden) {
+        if (problem->code() != server::Code::forbidden) {
             co_return std::move(*problem);
         }
         if (group.size() > 1) {

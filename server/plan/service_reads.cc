@@ -8,8 +8,8 @@
 namespace cairn::plan {
 namespace {
 
-using server::Cause;
 using server::Moment;
+using server::Reason;
 
 constexpr std::size_t read_page_size = 1000;
 
@@ -68,18 +68,18 @@ server::Task ServiceReads::make_call(Call& call, std::optional<server::ResultOf<
     if (std::optional<Problem> problem = check_limits()) {
         result.emplace(std::move(*problem));
     } else if (is_refused_silently(call, context_.caller)) {
-        result.emplace(Problem{Cause::forbidden, "Your token doesn't allow that list."});
+        result.emplace(Problem{Reason::not_permitted, "Your token doesn't allow that list."});
     } else {
         result.emplace(co_await service_.call(context_, std::move(call)));
         // Only a denial has the line that the request needs in the audit log.
         context_.receipt.is_settled =
-            !*result && end_of(result->error().cause).kind == server::RequestEnd::Kind::denied;
+            !*result && end_of(result->error().reason).kind == server::RequestEnd::Kind::denied;
     }
 }
 
 std::optional<Problem> ServiceReads::check_limits(std::size_t more_bytes) {
     if (context_.is_client_gone || std::chrono::steady_clock::now() > deadline_) {
-        return Problem{Cause::timeout,
+        return Problem{Reason::timeout,
                        "The plan wasn't ready in time; change less at once, or choose a longer "
                        "timeout, such as ?timeout=60s."};
     }
@@ -92,7 +92,7 @@ std::optional<Problem> ServiceReads::charge(std::size_t more_bytes) {
     if (charge_.try_set(wanted_bytes_)) {
         return std::nullopt;
     }
-    return server::passing(Cause::overloaded, server::too_much_buffered);
+    return server::passing(Reason::overloaded, server::too_much_buffered);
 }
 
 Value ServiceReads::value_of(const fsm::Value& value) const {

@@ -10,7 +10,7 @@
 namespace cairn::plan {
 namespace {
 
-using server::Cause;
+using server::Reason;
 
 bool has_same_bytes(const std::optional<Value>& one, const std::optional<Value>& other) {
     return one && other && *one->bytes == *other->bytes;
@@ -140,7 +140,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
             co_return hidden.error();
         }
         if (*hidden != 0) {
-            co_return Problem{Cause::forbidden,
+            co_return Problem{Reason::not_permitted,
                               "This token can't read " + std::to_string(*hidden) +
                                   " of the changes at index " + std::to_string(index) +
                                   ", so it can't undo them all; use another token, or cairn revert "
@@ -154,7 +154,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
         co_return std::nullopt;
     }
     const Index first = range.last <= planning_.index ? range.first : range.last;
-    co_return Problem{Cause::not_found,
+    co_return Problem{Reason::no_such_value,
                       "No value was changed at index " + std::to_string(first) +
                           (range.last > first ? " to " + std::to_string(range.last) : "") +
                           "; cairn changes lists the indexes, and so does GET /v1/changes."};
@@ -306,7 +306,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_conflicting_values() {
             co_return too_large();
         }
         if (missing_count != 0) {
-            co_return Problem{Cause::forbidden, "The rights of this token have changed."};
+            co_return Problem{Reason::not_permitted, "The rights of this token have changed."};
         }
     }
     co_return std::nullopt;

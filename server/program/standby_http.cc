@@ -17,14 +17,14 @@ namespace {
 HttpResponse respond_to_init(const HttpRequest& request, const Presence& presence,
                              const std::string& admin_token_hash, Inbox& inbox) {
     if (request.count("Origin") > 0 || !origin_allowed(request, {})) {
-        return Problem{Cause::forbidden, "A web page can't create a cluster; run cairn init.",
-                       Reason::origin_not_allowed};
+        return Problem{Reason::origin_not_allowed,
+                       "A web page can't create a cluster; run cairn init."};
     }
     const std::optional<std::string_view> token = credentials_of(request);
     if (!admin_token_hash.empty() && (!token || token_hash(*token) != admin_token_hash)) {
-        return Problem{Cause::unauthorized,
-                       "Creating the cluster requires the token in this node's --admin-token-file.",
-                       token ? Reason::invalid_token : Reason::token_required};
+        return Problem{
+            token ? Reason::invalid_token : Reason::token_required,
+            "Creating the cluster requires the token in this node's --admin-token-file."};
     }
     inbox.is_init_requested =
         inbox.is_init_requested || (request.method == "POST" && presence.init == InitState::empty);
@@ -47,8 +47,8 @@ HttpResponse respond_in_standby(const HttpRequest& request, const StandbyOptions
                                 Inbox& inbox) {
     if (const auto refused = host_refusal(request, options.allowed_hosts)) {
         // Without the prefix, an older node with --join would take this one for a member.
-        return HttpProblem(421, Code::forbidden, Reason::host_not_allowed,
-                           fmt::format("{} {}", standby_status_prefix, *refused));
+        return Problem{Reason::host_not_allowed,
+                       fmt::format("{} {}", standby_status_prefix, *refused)};
     }
     if (is_preflight(request)) {
         // A page can read the status only if its preflight succeeds.
@@ -66,8 +66,7 @@ HttpResponse respond_in_standby(const HttpRequest& request, const StandbyOptions
     if (path == "/livez") {
         return HttpResponse(R"({"status":"ok"})");
     }
-    return passing(Cause::unavailable,
-                   fmt::format("{} {}", standby_status_prefix, presence.status));
+    return passing(Reason::not_ready, fmt::format("{} {}", standby_status_prefix, presence.status));
 }
 
 }  // namespace

@@ -38,9 +38,8 @@ auto write_line(AuditLog& log, std::string text, bool is_kept, const Executor& e
 
 Problem Auditor::unwritable() const {
     Problem problem =
-        passing(Cause::unavailable,
-                "The audit log of this node can't be written; retry, or use another node.",
-                Reason::audit_log_failed);
+        passing(Reason::audit_log_failed,
+                "The audit log of this node can't be written; retry, or use another node.");
     problem.outcome = Outcome::not_applied;
     problem.has_ready_peer = view_.has_ready_peer;
     return problem;
@@ -94,9 +93,8 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
         co_return unwritable();
     }
     Problem problem = passing(
-        Cause::unavailable,
-        "The audit log of this node can't be written; the request may have been carried out.",
-        Reason::audit_log_failed);
+        Reason::audit_log_failed,
+        "The audit log of this node can't be written; the request may have been carried out.");
     problem.outcome = Outcome::unknown;
     co_return problem;
 }

@@ -36,9 +36,9 @@ class NodeWait;
 struct Receipt {
     // Call this if a read that prepares a request has failed. The request was never sent, and the
     // front end still has to audit it. Only a denial has its line already.
-    void discard_preparation(Cause cause) {
+    void discard_preparation(Reason reason) {
         served.reset();
-        is_settled = end_of(cause).kind == RequestEnd::Kind::denied;
+        is_settled = end_of(reason).kind == RequestEnd::Kind::denied;
     }
 
     std::optional<Served> served;       // none: the node wasn't asked

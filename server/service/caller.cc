@@ -184,30 +184,29 @@ const VisibleStore& Caller::home_of(const fsm::Token& token) const {
 std::optional<Problem> Caller::refusal() const {
     switch (state_) {
         case State::missing:
-            return Problem{Cause::unauthorized,
-                           "This cluster requires a token; send it as Authorization: Bearer TOKEN.",
-                           Reason::token_required};
+            return Problem{
+                Reason::token_required,
+                "This cluster requires a token; send it as Authorization: Bearer TOKEN."};
         case State::unknown:
             if (is_undecided()) {
                 return unknown_store_tokens();
             }
-            return credentials_ ? invalid_token()
-                                : Problem{Cause::unauthorized,
-                                          "No token is for the certificate " + shown(certificate_) +
-                                              "; create one with cairn token create --certificate.",
-                                          Reason::unknown_certificate};
+            return credentials_
+                       ? invalid_token()
+                       : Problem{Reason::unknown_certificate,
+                                 "No token is for the certificate " + shown(certificate_) +
+                                     "; create one with cairn token create --certificate."};
         case State::unready:
-            return passing(Cause::unavailable,
+            return passing(Reason::not_ready,
                            "This node doesn't know the access tokens yet; retry, or use another "
                            "node. If this lasts, /readyz says why.");
         case State::no_store:
-            return Problem{Cause::not_found,
-                           "The store " + shown(chosen_.value_or("")) + " does not exist.",
-                           Reason::no_such_store};
+            return Problem{Reason::no_such_store,
+                           "The store " + shown(chosen_.value_or("")) + " does not exist."};
         case State::other_store:
-            return Problem{Cause::forbidden, "Your token is only for its own store."};
+            return Problem{Reason::not_permitted, "Your token is only for its own store."};
         case State::replaced:
-            return passing(Cause::unavailable, "The store has been replaced; connect again.");
+            return passing(Reason::not_ready, "The store has been replaced; connect again.");
         case State::anyone:
         case State::known:
             break;

@@ -75,11 +75,10 @@ Result<Write> query_of(ChangeCertificate& call, const Terms& terms) {
     const Caller& caller = terms.caller;
     if (!call.releases && caller.is_cluster_administrator() && !caller.has_sent_token() &&
         caller.as_user() != nullptr && caller.as_user()->name == call.name) {
-        return Problem{Cause::conflict,
+        return Problem{Reason::certificate_in_use,
                        "You are signed in with the certificate " + shown(call.name) +
                            ", and would lock yourself out; use a password, a token or another "
-                           "certificate for this request.",
-                       Reason::certificate_in_use};
+                           "certificate for this request."};
     }
     v1::Command command;
     v1::StoreCommand& store = *command.mutable_store();
@@ -108,20 +107,17 @@ Result<ChangeCertificate> result_of(const ChangeCertificate& call, Write::Answer
         case fsm::Status::ok:
             return call;
         case fsm::Status::not_found:
-            return Problem{Cause::not_found,
+            return Problem{Reason::no_such_certificate,
                            "The certificate name " + shown(call.name) +
-                               " is not reserved; see cairn certificate list.",
-                           Reason::no_such_certificate};
+                               " is not reserved; see cairn certificate list."};
         case fsm::Status::conflict:
-            return Problem{Cause::conflict,
+            return Problem{Reason::certificate_in_use,
                            "A token is for the certificate " + shown(call.name) +
-                               "; revoke it first. cairn certificate list shows its store.",
-                           Reason::certificate_in_use};
+                               "; revoke it first. cairn certificate list shows its store."};
         case fsm::Status::store_full:
-            return Problem{Cause::conflict,
+            return Problem{Reason::certificate_in_use,
                            fmt::format("A cluster can reserve {} different certificate names.",
-                                       fsm::BoundCertificates::ids_max),
-                           Reason::certificate_in_use};
+                                       fsm::BoundCertificates::ids_max)};
         default:
             return problem_of(answer.output, {});
     }

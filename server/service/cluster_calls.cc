@@ -81,7 +81,7 @@ void explain(const CreateBackup& /*call*/, Failure failure, Problem& problem) {
         problem.detail = "The backup failed: " + problem.detail + ".";
     } else if (failure == Failure::overloaded) {
         problem = {
-            .cause = Cause::overloaded,
+            .reason = Reason::overloaded,
             .detail = "This node is busy with other backups; retry later, or use another node.",
             .retry_after_s = backup_retry_after_s};
     }

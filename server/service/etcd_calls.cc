@@ -66,12 +66,12 @@ Problem refused(fsm::Refusal refusal) {
     using fsm::Refusal;
     const bool is_missing =
         refusal == Refusal::key_not_found || refusal == Refusal::lease_not_found;
-    const Cause cause = refusal <= Refusal::writes_and_reads_past ? Cause::invalid
-                        : is_missing                              ? Cause::not_found
-                        : refusal == Refusal::compacted           ? Cause::too_old
-                        : refusal == Refusal::result_too_large    ? Cause::too_large
-                                                                  : Cause::conflict;
-    return {.cause = cause, .detail = "The request was refused.", .refusal = refusal};
+    const Reason reason = refusal <= Refusal::writes_and_reads_past ? Reason::invalid_request
+                          : is_missing                              ? Reason::no_such_value
+                          : refusal == Refusal::compacted           ? Reason::index_too_old
+                          : refusal == Refusal::result_too_large    ? Reason::body_too_large
+                                                                    : Reason::wrong_state;
+    return {.reason = reason, .detail = "The request was refused.", .refusal = refusal};
 }
 
 std::shared_ptr<v1::Command> make_command() {
@@ -204,7 +204,7 @@ Claim claim_of(const GetLease& call) {
 Result<GetLease::Answer> result_of(const GetLease& /*call*/, GetLease::Answer& answer,
                                    const Context& /*context*/) {
     if (answer.is_forbidden) {
-        return Problem{Cause::forbidden, "The lease belongs to another token."};
+        return Problem{Reason::not_permitted, "The lease belongs to another token."};
     }
     return std::move(answer);
 }

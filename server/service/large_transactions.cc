@@ -21,7 +21,7 @@ Awaitable<Result<v1::TransactionOutput>> Service::call_large(Context& context,
     problem.outcome = Outcome::not_applied;
     context.receipt = {};
     const std::optional<Problem> unaudited =
-        co_await settle(context, {}, end_of(problem.cause), true);
+        co_await settle(context, {}, end_of(problem.reason), true);
     co_return unaudited.value_or(problem);
 }
 

@@ -5,56 +5,6 @@
 namespace cairn::server {
 namespace {
 
-struct CauseNames {
-    Code code;
-    int status;
-    Reason usual_reason;
-};
-
-constexpr CauseNames names_of_cause(Cause cause) {
-    switch (cause) {
-        case Cause::invalid:
-            return {Code::invalid, 400, Reason::invalid_request};
-        case Cause::unauthorized:
-            return {Code::unauthorized, 401, Reason::invalid_token};
-        case Cause::too_many_attempts:
-            return {Code::unauthorized, 429, Reason::too_many_attempts};
-        case Cause::forbidden:
-            return {Code::forbidden, 403, Reason::not_permitted};
-        case Cause::not_found:
-            return {Code::not_found, 404, Reason::no_such_value};
-        case Cause::too_old:
-            return {Code::not_found, 410, Reason::index_too_old};
-        case Cause::wrong_index:
-            return {Code::conflict, 412, Reason::condition_failed};
-        case Cause::missing_for_guard:
-            return {Code::not_found, 412, Reason::no_such_value};
-        case Cause::already_exists:
-            return {Code::already_exists, 412, Reason::value_exists};
-        case Cause::conflict:
-            return {Code::conflict, 409, Reason::wrong_state};
-        case Cause::too_large:
-            return {Code::too_large, 413, Reason::body_too_large};
-        case Cause::unsupported_media_type:
-            return {Code::unsupported_media_type, 415, Reason::unsupported_media_type};
-        case Cause::idempotency_mismatch:
-            return {Code::idempotency_mismatch, 422, Reason::idempotency_key_reused};
-        case Cause::overloaded:
-            return {Code::overloaded, 503, Reason::overloaded};
-        case Cause::unavailable:
-            return {Code::unavailable, 503, Reason::not_ready};
-        case Cause::timeout:
-            return {Code::timeout, 504, Reason::timeout};
-        case Cause::disk_full:
-            return {Code::disk_full, 507, Reason::disk_full};
-        case Cause::quota_exceeded:
-            return {Code::quota_exceeded, 507, Reason::store_full};
-        case Cause::internal:
-            break;
-    }
-    return {Code::internal, 500, Reason::internal_error};
-}
-
 // Until somebody frees space, or the next snapshot does.
 constexpr int disk_full_retry_after_s = 10;
 
@@ -62,30 +12,26 @@ Problem failure_problem(Failure failure, std::string_view error) {
     switch (failure) {
         case Failure::no_leader:
             return passing(
-                Cause::unavailable,
+                Reason::no_leader,
                 error.empty()
                     ? "There is no leader, or it can't be reached; retry, or use another node."
-                    : error,
-                Reason::no_leader);
+                    : error);
         case Failure::overloaded:
-            return passing(Cause::overloaded,
+            return passing(Reason::overloaded,
                            "This node or the leader is overloaded; retry later.");
         case Failure::dropped:
             if (!error.empty()) {
-                return passing(Cause::unavailable, error);
+                return passing(Reason::not_ready, error);
             }
-            return passing(Cause::unavailable,
-                           "The leader changed before the write was committed; retry it.",
-                           Reason::leader_changed);
+            return passing(Reason::leader_changed,
+                           "The leader changed before the write was committed; retry it.");
         case Failure::interrupted:
-            return passing(Cause::unavailable, "The leader was lost before it responded.",
-                           Reason::leader_changed);
+            return passing(Reason::leader_changed, "The leader was lost before it responded.");
         case Failure::draining:
-            return passing(Cause::unavailable, "This node is shutting down; use another node.",
-                           Reason::shutting_down);
+            return passing(Reason::shutting_down, "This node is shutting down; use another node.");
         case Failure::disk_full:
             return {
-                .cause = Cause::disk_full,
+                .reason = Reason::disk_full,
                 .detail =
                     !error.empty()
                         ? std::string(error)
@@ -93,74 +39,47 @@ Problem failure_problem(Failure failure, std::string_view error) {
                           "nodes with free space.",
                 .retry_after_s = disk_full_retry_after_s};
         case Failure::unknown:
-            return {Cause::timeout, "The request timed out."};
+            return {Reason::timeout, "The request timed out."};
         case Failure::unsupported:
-            return passing(Cause::unavailable, error, Reason::cluster_too_old);
+            return passing(Reason::cluster_too_old, error);
         case Failure::conflict:
-            return {Cause::conflict, std::string(error), Reason::membership_conflict};
+            return {Reason::membership_conflict, std::string(error)};
         case Failure::not_member:
-            return {Cause::not_found, std::string(error), Reason::no_such_member};
+            return {Reason::no_such_member, std::string(error)};
         case Failure::disk_error:
-            return {Cause::internal, std::string(error), Reason::disk_error};
+            return {Reason::disk_error, std::string(error)};
         case Failure::invalid:
             return invalid(std::string(error));
         case Failure::too_old:
-            return {Cause::too_old, std::string(error)};
+            return {Reason::index_too_old, std::string(error)};
         case Failure::suspended:
-            return passing(Cause::unavailable,
+            return passing(Reason::store_suspended,
                            "The store is suspended, or has moved to another cluster. An "
-                           "administrator sees which with cairn store list.",
-                           Reason::store_suspended);
+                           "administrator sees which with cairn store list.");
         case Failure::stuck:
-            return passing(Cause::unavailable, error.empty() ? stuck_text({}) : error);
+            return passing(Reason::not_ready, error.empty() ? stuck_text({}) : error);
         case Failure::timeout:
         case Failure::none:
             break;
     }
-    return {Cause::timeout, "The request timed out; retry, or set a longer timeout (at most 60s)."};
+    return {Reason::timeout,
+            "The request timed out; retry, or set a longer timeout (at most 60s)."};
 }
 
 }  // namespace
 
-Code code_of(Cause cause) {
-    return names_of_cause(cause).code;
-}
-
-int status_of(Cause cause) {
-    return names_of_cause(cause).status;
-}
-
-Reason reason_of(const Problem& problem) {
-    return problem.reason == Reason::none ? names_of_cause(problem.cause).usual_reason
-                                          : problem.reason;
-}
-
-RequestEnd end_of(Cause cause) {
-    switch (cause) {
-        case Cause::unauthorized:
-        case Cause::too_many_attempts:
-        case Cause::forbidden:
-            return {RequestEnd::Kind::denied, status_of(cause)};
-        case Cause::not_found:
-        case Cause::too_old:
-        case Cause::wrong_index:
-        case Cause::missing_for_guard:
-        case Cause::already_exists:
-        case Cause::conflict:
-        case Cause::timeout:  // the request may have been carried out
-            return {RequestEnd::Kind::answered, status_of(cause)};
-        case Cause::invalid:
-        case Cause::too_large:
-        case Cause::unsupported_media_type:
-        case Cause::idempotency_mismatch:
-        case Cause::overloaded:
-        case Cause::unavailable:
-        case Cause::disk_full:
-        case Cause::quota_exceeded:
-        case Cause::internal:
-            break;
+RequestEnd end_of_response(int status) {
+    if (status == 401 || status == 403 || status == 429) {
+        return {RequestEnd::Kind::denied, status};
     }
-    return {RequestEnd::Kind::refused, status_of(cause)};
+    // After a timeout, the request may have been carried out.
+    const bool is_answer = status < 400 || status == 404 || status == 409 || status == 410 ||
+                           status == 412 || status == 504;
+    return {is_answer ? RequestEnd::Kind::answered : RequestEnd::Kind::refused, status};
+}
+
+RequestEnd end_of(Reason reason) {
+    return end_of_response(row_of(reason).status);
 }
 
 std::string shown(std::string_view text) {
@@ -172,30 +91,30 @@ std::string shown(std::string_view text) {
 }
 
 Problem invalid(std::string_view detail, Reason reason) {
-    return {Cause::invalid, std::string(detail), reason};
+    return {reason, std::string(detail)};
 }
 
-Problem passing(Cause cause, std::string_view detail, Reason reason) {
-    return {.cause = cause, .detail = std::string(detail), .reason = reason, .retry_after_s = 1};
+Problem passing(Reason reason, std::string_view detail) {
+    return {.reason = reason, .detail = std::string(detail), .retry_after_s = 1};
 }
 
 Problem unknown_store_tokens() {
     return passing(
-        Cause::unavailable,
+        Reason::not_ready,
         "This node doesn't know the access tokens of every store yet; retry, or use another node.");
 }
 
 Problem invalid_token() {
-    return {Cause::unauthorized,
+    return {Reason::invalid_token,
             "The token is not valid; it may have been revoked or have expired."};
 }
 
 Problem missing_value(std::string_view name) {
-    return {Cause::not_found, "The value " + shown(name) + " does not exist."};
+    return {Reason::no_such_value, "The value " + shown(name) + " does not exist."};
 }
 
 Problem wrong_index(fsm::Index current_index) {
-    return {.cause = Cause::wrong_index,
+    return {.reason = Reason::condition_failed,
             .detail =
                 "The condition failed: the current index is " + std::to_string(current_index) + ".",
             .current_index = current_index};
@@ -218,7 +137,7 @@ Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader
 Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) {
     switch (output.status) {
         case fsm::Status::idempotency_mismatch:
-            return {Cause::idempotency_mismatch,
+            return {Reason::idempotency_key_reused,
                     "The idempotency key " + shown(idempotency_key) +
                         " was used for another request; use a new one."};
         case fsm::Status::invalid:
@@ -226,15 +145,13 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
         case fsm::Status::unauthorized:
             return invalid_token();
         case fsm::Status::forbidden:
-            return {Cause::forbidden, "Your token doesn't allow this."};
+            return {Reason::not_permitted, "Your token doesn't allow this."};
         case fsm::Status::store_full:
-            return {.cause = Cause::quota_exceeded,
-                    .detail = "The store is full.",
-                    .lacks_limit = true};
+            return {
+                .reason = Reason::store_full, .detail = "The store is full.", .lacks_limit = true};
         case fsm::Status::grant_full:
-            return {Cause::quota_exceeded,
-                    "The write would exceed the max_bytes of your token's grant.",
-                    Reason::grant_full};
+            return {Reason::grant_full,
+                    "The write would exceed the max_bytes of your token's grant."};
         case fsm::Status::ok:
         case fsm::Status::not_found:
         case fsm::Status::conflict:
@@ -244,10 +161,10 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
             break;
     }
     // Another node broke the protocol.
-    return {Cause::internal,
+    return {Reason::internal_error,
             "The leader's response doesn't match the request; check that all nodes run the "
             "same version.",
-            Reason::internal_error, Outcome::unknown};
+            Outcome::unknown};
 }
 
 }  // namespace cairn::server

@@ -13,33 +13,10 @@
 #include <boost/system/result.hpp>
 
 #include "fsm/types.h"
-#include "server/base/problem_code.h"
-#include "server/base/problem_reason.h"
+#include "server/base/error_table.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
-
-enum class Cause : std::uint8_t {
-    invalid,
-    unauthorized,
-    too_many_attempts,  // with wrong tokens
-    forbidden,
-    not_found,
-    too_old,            // the history doesn't reach back that far
-    wrong_index,        // a condition failed
-    missing_for_guard,  // a condition failed because there is no value; see Guard
-    already_exists,     // a value that was to be created
-    conflict,           // the state doesn't allow it, whatever the conditions
-    too_large,
-    unsupported_media_type,
-    idempotency_mismatch,
-    overloaded,
-    unavailable,
-    timeout,
-    disk_full,
-    quota_exceeded,  // of the store or of a grant
-    internal,
-};
 
 // Whether a failed write was applied.
 enum class Outcome : std::uint8_t { none, not_applied, unknown };
@@ -52,16 +29,18 @@ struct FailedOperation {
 };
 
 struct Problem {
-    Cause cause = Cause::internal;
-    std::string detail;            // for people
-    Reason reason = Reason::none;  // none: the usual one of `cause`; see reason_of()
+    int status() const { return row_of(reason).status; }
+    Code code() const { return row_of(reason).code; }
+
+    Reason reason = Reason::internal_error;
+    std::string detail;  // for people
     Outcome outcome = Outcome::none;
     int retry_after_s = 0;         // 0: a retry doesn't help, or needn't wait
     fsm::Index current_index = 0;  // of the value whose condition failed; 0: none
     std::uint64_t leader = 0;      // 0: not known, or of no use
     std::vector<FailedOperation> failed = {};
     std::size_t max_value_bytes = 0;  // the limit, if a value or body is too large; otherwise 0
-    // More exactly than `cause`, for the errors of the etcd API.
+    // More exactly than `reason`, for the errors of the etcd API.
     Failure failure = Failure::none;
     fsm::Refusal refusal = fsm::Refusal::none;
     // This node has a problem of its own and has done nothing, while another node is ready.
@@ -78,12 +57,6 @@ struct Problem {
 template <class T>
 using Result = boost::system::result<T, Problem>;
 
-// How the audit log and the clients of every transport name a cause.
-Code code_of(Cause cause);
-int status_of(Cause cause);
-// Never Reason::none.
-Reason reason_of(const Problem& problem);
-
 // How a request ended, for the audit log and the report of clients.
 struct RequestEnd {
     enum class Kind : std::uint8_t {
@@ -96,14 +69,16 @@ struct RequestEnd {
     int status = 200;  // the service only records it
 };
 
-RequestEnd end_of(Cause cause);
+// For a response with this HTTP status.
+RequestEnd end_of_response(int status);
+RequestEnd end_of(Reason reason);
 
 // At most 64 bytes of what a client sent, in quotes, for a detail.
 std::string shown(std::string_view text);
 
-Problem invalid(std::string_view detail, Reason reason = Reason::none);
+Problem invalid(std::string_view detail, Reason reason = Reason::invalid_request);
 // Something that passes: the client should retry after a second.
-Problem passing(Cause cause, std::string_view detail, Reason reason = Reason::none);
+Problem passing(Reason reason, std::string_view detail);
 Problem invalid_token();
 // For a token that may be valid.
 Problem unknown_store_tokens();

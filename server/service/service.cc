@@ -43,7 +43,7 @@ Problem forbidden_use(const fsm::Token& token, const fsm::NameUse& use) {
     if (is_read && is_prefix && !token.user) {
         detail += " " + readable_prefixes_text(token);
     }
-    return {Cause::forbidden, std::move(detail)};
+    return {Reason::not_permitted, std::move(detail)};
 }
 
 bool has_chosen_store_without_tokens(const Caller& caller) {
@@ -149,28 +149,28 @@ std::optional<Problem> Service::authorize(Context& context, const Claim& claim) 
     // A store trusts every command that comes from outside, so this is the only check.
     if (caller.is_visitor() && !caller.is_cluster_administrator() &&
         claim.who != Claim::Who::backup && claim.who != Claim::Who::cluster_backup) {
-        return Problem{Cause::forbidden, "Your token only allows backups of this store."};
+        return Problem{Reason::not_permitted, "Your token only allows backups of this store."};
     }
     if (claim.who == Claim::Who::cluster_backup && !caller.may_back_up_all_stores()) {
-        return Problem{Cause::forbidden,
+        return Problem{Reason::not_permitted,
                        "Your token doesn't allow backups of all stores; create one with cairn "
                        "token create NAME --backup --all-stores."};
     }
     if (claim.who == Claim::Who::administrator && !caller.allows(fsm::Access::admin)) {
-        return Problem{Cause::forbidden, "Only tokens of administrators allow this."};
+        return Problem{Reason::not_permitted, "Only tokens of administrators allow this."};
     }
     if (claim.who == Claim::Who::cluster && !caller.is_cluster_administrator()) {
-        return Problem{Cause::forbidden,
+        return Problem{Reason::not_permitted,
                        caller.is_tenant()
                            ? "Only tokens of the cluster's administrators allow this."
                            : "Only tokens of administrators allow this."};
     }
     if (claim.who == Claim::Who::backup && !caller.allows(fsm::Access::backup)) {
-        return Problem{Cause::forbidden,
+        return Problem{Reason::not_permitted,
                        "Only tokens of administrators and tokens for backups allow this."};
     }
     if (claim.who == Claim::Who::writer && !fsm::may_grant_leases(caller.token())) {
-        return Problem{Cause::forbidden, "Your token doesn't allow writing."};
+        return Problem{Reason::not_permitted, "Your token doesn't allow writing."};
     }
     for (const fsm::NameUse& use : claim.uses) {
         if (!caller.allows(use)) {
@@ -247,7 +247,7 @@ bool Service::has_room_for_answer(Context& context) const {
 }
 
 Problem Service::no_room(bool may_be_applied) {
-    Problem problem = passing(Cause::overloaded, too_much_buffered);
+    Problem problem = passing(Reason::overloaded, too_much_buffered);
     if (may_be_applied) {
         problem.detail =
             "This node had no memory for the large result. The write may have been applied.";
@@ -334,7 +334,7 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
     }
     if (refusal) {
         std::optional<Problem> unaudited =
-            co_await settle(context, claim.name, end_of(refusal->cause), false);
+            co_await settle(context, claim.name, end_of(refusal->reason), false);
         co_return std::move(unaudited ? *unaudited : *refusal);
     }
     std::shared_ptr<Caller>& subscriber = context.subscriber;
@@ -344,12 +344,11 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
     std::unique_ptr<Subscription> subscription =
         hub_of(context.caller).subscribe(std::move(request), subscriber, open_account(context));
     count(context, {.uses = {{fsm::Access::read, claim.name}}},
-          subscription ? RequestEnd() : end_of(Cause::overloaded));
+          subscription ? RequestEnd() : end_of(Reason::overloaded));
     if (!subscription) {
         Problem problem =
-            passing(Cause::overloaded,
-                    "This node has too many streams; close some of yours, or use another node.",
-                    Reason::too_many_streams);
+            passing(Reason::too_many_streams,
+                    "This node has too many streams; close some of yours, or use another node.");
         problem.leader = view(context).leader.load();
         co_return problem;
     }
@@ -365,7 +364,7 @@ Awaitable<Result<ClientReport>> Service::report_clients(Context& context) {
     }
     if (refusal) {
         std::optional<Problem> unaudited =
-            co_await settle(context, {}, end_of(refusal->cause), false);
+            co_await settle(context, {}, end_of(refusal->reason), false);
         co_return std::move(unaudited ? *unaudited : *refusal);
     }
     count(context, {}, {});
@@ -437,7 +436,7 @@ std::optional<Problem> Service::count_wrong_token(const Context& context) const 
         return std::nullopt;
     }
     Problem problem =
-        passing(Cause::too_many_attempts,
+        passing(Reason::too_many_attempts,
                 "There were too many requests with an invalid token from your address.");
     problem.outcome = Outcome::not_applied;
     return problem;
@@ -457,7 +456,7 @@ Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_
 Awaitable<Result<std::string>> Service::hash_password(std::string password, std::string old_hash) {
     constexpr std::size_t waiting_hashes_max = 256;
     if (waiting_hashes_ == waiting_hashes_max) {
-        co_return passing(Cause::unavailable,
+        co_return passing(Reason::not_ready,
                           "This node is busy with other passwords; retry, or use another node.");
     }
     const auto run = [&]() -> Result<std::string> {
@@ -470,7 +469,7 @@ Awaitable<Result<std::string>> Service::hash_password(std::string password, std:
         const std::optional<std::string> salt = bcrypt_salt(bcrypt_default_cost);
         std::optional<std::string> hash = salt ? bcrypt(password, *salt) : std::nullopt;
         return hash ? Result<std::string>(std::move(*hash))
-                    : passing(Cause::unavailable, bcrypt_is_missing);
+                    : passing(Reason::not_ready, bcrypt_is_missing);
     };
     ++waiting_hashes_;
     Result<std::string> hash = co_await hasher_.run(true, run);

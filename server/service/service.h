@@ -96,7 +96,7 @@ using ResultOf =
 
 template <class CallResult>
 RequestEnd end_of_call(const CallResult& result) {
-    return result ? RequestEnd{.status = success_status(*result)} : end_of(result.error().cause);
+    return result ? RequestEnd{.status = success_status(*result)} : end_of(result.error().reason);
 }
 
 class Service : public std::enable_shared_from_this<Service> {
@@ -189,7 +189,7 @@ class Service : public std::enable_shared_from_this<Service> {
     // Whether a refusal may be outdated, because the user may have gained a right that this node
     // doesn't know yet.
     static bool may_be_outdated(const std::optional<Problem>& refusal, const Caller& caller) {
-        return refusal && refusal->cause == Cause::forbidden && caller.as_user() != nullptr;
+        return refusal && refusal->code() == Code::forbidden && caller.as_user() != nullptr;
     }
     // Confirms the rights of a user, and then does admit().
     Awaitable<std::optional<Problem>> readmit(Context& context, const Claim& claim);
@@ -342,7 +342,7 @@ ResultOf<Call> Service::result_or_problem(Call& call, const AskedPointer<QueryOf
     ResultOf<Call> result =
         problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
     if constexpr (std::is_same_v<QueryOf<Call>, Write>) {
-        if (!result && result.error().cause == Cause::quota_exceeded) {
+        if (!result && result.error().code() == Code::quota_exceeded) {
             result = with_reached_limit(result.error(), context);
         }
     }

@@ -13,21 +13,20 @@ namespace cairn::server {
 namespace {
 
 Problem wrong_password(fsm::Refusal refusal = fsm::Refusal::wrong_password) {
-    return {.cause = Cause::unauthorized,
+    return {.reason = Reason::invalid_password,
             .detail = "The user name or the password is wrong.",
-            .reason = Reason::invalid_password,
             .refusal = refusal};
 }
 
 // The command line stays with a node that is only busy, and leaves one that delays it.
 Problem unchecked(PasswordVerdict::Kind verdict) {
     if (verdict == PasswordVerdict::Kind::delayed) {
-        return passing(Cause::unavailable,
+        return passing(Reason::not_ready,
                        "Other sign-ins or wrong passwords have delayed this one; retry with a "
                        "longer timeout, or use another node.");
     }
     Problem problem = passing(
-        Cause::overloaded, "This node is busy with other sign-ins; retry with a longer timeout.");
+        Reason::overloaded, "This node is busy with other sign-ins; retry with a longer timeout.");
     problem.failure = Failure::overloaded;
     return problem;
 }
@@ -135,7 +134,7 @@ Awaitable<Result<std::string>> PasswordSignIn::try_once() {
             co_return std::move(*result);
         }
     }
-    co_return passing(Cause::unavailable, "The password is being changed; retry.");
+    co_return passing(Reason::not_ready, "The password is being changed; retry.");
 }
 
 std::optional<Result<std::string>> PasswordSignIn::result_for_token() const {
@@ -147,7 +146,7 @@ std::optional<Result<std::string>> PasswordSignIn::result_for_token() const {
     }
     if (caller_.state() == Caller::State::anyone) {
         return Problem{
-            .cause = Cause::conflict,
+            .reason = Reason::wrong_state,
             .detail = "This cluster needs no credentials, so there is nothing to sign in to.",
             .refusal = fsm::Refusal::auth_not_enabled};
     }
@@ -168,8 +167,8 @@ Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_new_token() {
         co_return std::nullopt;
     }
     std::optional<Problem> problem = co_await service_.confirm(context_);
-    if (problem && problem->cause != Cause::unauthorized &&
-        !(has_users && problem->cause == Cause::too_many_attempts)) {
+    if (problem && problem->status() != 401 &&
+        !(has_users && problem->reason == Reason::too_many_attempts)) {
         co_return std::move(*problem);
     }
     co_return result_for_token();
@@ -273,7 +272,7 @@ Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_password() {
 
 Awaitable<Problem> PasswordSignIn::problem_for(PasswordVerdict::Kind verdict) {
     if (verdict == PasswordVerdict::Kind::no_bcrypt) {
-        co_return passing(Cause::unavailable, bcrypt_is_missing);
+        co_return passing(Reason::not_ready, bcrypt_is_missing);
     }
     if (verdict != PasswordVerdict::Kind::wrong) {
         // A client that retries at once would otherwise keep the gateway busy.
@@ -299,7 +298,7 @@ Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::
         // The response's header and the logs need the new identity.
         context.caller.identify(*token, service.view().tokens);
     }
-    const RequestEnd end = token ? RequestEnd() : end_of(token.error().cause);
+    const RequestEnd end = token ? RequestEnd() : end_of(token.error().reason);
     if (std::optional<Problem> unaudited =
             co_await service.settle(context, steps.audited_name(), end, false)) {
         co_return std::move(*unaudited);

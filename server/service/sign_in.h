@@ -20,7 +20,7 @@ struct SignInWait {
 // of `default` can choose any store that has no user with the same name.
 //
 // It replaces the context's credentials, and fills in its receipt. A wrong name or password is
-// Cause::unauthorized, and an open cluster has Refusal::auth_not_enabled.
+// Reason::invalid_password, and an open cluster has Refusal::auth_not_enabled.
 Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::string name,
                                        std::string password, SignInWait wait);
 

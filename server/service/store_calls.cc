@@ -30,9 +30,8 @@ std::optional<Problem> problem_of_new_name(const std::string& name) {
         return invalid_store_name();
     }
     if (name == fsm::default_store_name) {
-        return Problem{Cause::conflict,
-                       "The store \"default\" always exists, and can't be replaced.",
-                       Reason::store_exists};
+        return Problem{Reason::store_exists,
+                       "The store \"default\" always exists, and can't be replaced."};
     }
     return std::nullopt;
 }
@@ -43,23 +42,23 @@ Result<StoreStatus> store_of(const StoreOutcome& outcome) {
         case Refusal::none:
             break;
         case Refusal::no_store:
-            return Problem{Cause::not_found, outcome.text, Reason::no_such_store};
+            return Problem{Reason::no_such_store, outcome.text};
         case Refusal::exists:
-            return Problem{Cause::conflict, outcome.text, Reason::store_exists};
+            return Problem{Reason::store_exists, outcome.text};
         case Refusal::not_empty:
-            return Problem{Cause::conflict, outcome.text, Reason::store_not_empty};
+            return Problem{Reason::store_not_empty, outcome.text};
         case Refusal::too_many:
-            return Problem{Cause::conflict, outcome.text, Reason::too_many_stores};
+            return Problem{Reason::too_many_stores, outcome.text};
         case Refusal::no_room:
-            return Problem{Cause::quota_exceeded, outcome.text};
+            return Problem{Reason::store_full, outcome.text};
         case Refusal::invalid_backup:
             return invalid(outcome.text);
         case Refusal::changed:
-            return Problem{Cause::conflict, outcome.text};
+            return Problem{Reason::wrong_state, outcome.text};
         case Refusal::not_voter:
-            return passing(Cause::unavailable, outcome.text);
+            return passing(Reason::not_ready, outcome.text);
         case Refusal::not_administrator:
-            return Problem{Cause::forbidden, outcome.text};
+            return Problem{Reason::not_permitted, outcome.text};
     }
     return outcome.store;
 }
@@ -154,7 +153,7 @@ Result<ChangeStore> query_of(ChangeStore& call, const Terms& /*terms*/) {
     }
     if (call.name == fsm::default_store_name) {
         return Problem{
-            Cause::conflict,
+            Reason::wrong_state,
             call.remove ? "The store \"default\" can't be deleted."
             : call.suspends.has_value() || call.move
                 ? "The store \"default\" can't be suspended or moved."

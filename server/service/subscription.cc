@@ -361,7 +361,7 @@ void Subscription::end(State state, Failure failure) {
 Problem Subscription::problem() const {
     if (failure_ == Failure::none) {
         if (has_lost_right_) {
-            return {Cause::forbidden, "Your roles no longer allow reading this."};
+            return {Reason::not_permitted, "Your roles no longer allow reading this."};
         }
         // The node may have learned the tokens since it ended the subscription.
         return caller_->refusal().value_or(unknown_store_tokens());

@@ -50,7 +50,7 @@ std::optional<Problem> token_fault(const fsm::Token& token) {
 // What no single store can check. All of them share one CA.
 std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& caller) {
     if (caller.is_visitor() && caller.state() == Caller::State::anyone) {
-        return Problem{Cause::conflict,
+        return Problem{Reason::wrong_state,
                        "This cluster has no tokens, so everybody can use every store. Create a "
                        "token for an administrator of the cluster first."};
     }
@@ -61,7 +61,7 @@ std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& 
             "no other grant.");
     }
     if (!token.certificate.empty() && caller.is_tenant() && caller.allows(fsm::Access::admin)) {
-        return Problem{Cause::forbidden,
+        return Problem{Reason::not_permitted,
                        "Only the cluster's administrators can give a token a certificate."};
     }
     return std::nullopt;
@@ -74,18 +74,17 @@ Result<Value> unless_refused(const fsm::Output& output, Value result) {
         case fsm::Status::ok:
             return result;
         case fsm::Status::not_found:
-            return Problem{Cause::not_found, "There is no such token.", Reason::no_such_token};
+            return Problem{Reason::no_such_token, "There is no such token."};
         case fsm::Status::conflict:
-            return Problem{Cause::conflict,
+            return Problem{Reason::last_admin_token,
                            "This is the last permanent token of an administrator; create another "
-                           "one first.",
-                           Reason::last_admin_token};
+                           "one first."};
         case fsm::Status::store_full:
             return Problem{
-                Cause::quota_exceeded,
+                Reason::store_full,
                 "This store has used up its share of the memory for tokens; revoke some."};
         case fsm::Status::invalid:
-            return Problem{Cause::conflict,
+            return Problem{Reason::wrong_state,
                            "The token was not created. The first token must be for an "
                            "administrator and have no ttl, and there can be at most " +
                                std::to_string(fsm::tokens_max) + "."};
@@ -125,24 +124,21 @@ Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
                            const Context& /*context*/) {
     if (answer.output.status == fsm::Status::conflict &&
         answer.output.kind != fsm::Output::Kind::tokens) {
-        return Problem{Cause::conflict,
+        return Problem{Reason::certificate_in_use,
                        "The certificate " + shown(call.wanted.token.certificate) +
                            " stands for the user with that name. Use another common name, or take "
-                           "it from the user with cairn certificate reserve.",
-                       Reason::certificate_in_use};
+                           "it from the user with cairn certificate reserve."};
     }
     if (answer.output.status == fsm::Status::conflict && answer.output.index == 0) {
-        return Problem{Cause::conflict,
+        return Problem{Reason::certificate_in_use,
                        "A token of another store is for the certificate " +
-                           shown(call.wanted.token.certificate) + "; use another common name.",
-                       Reason::certificate_in_use};
+                           shown(call.wanted.token.certificate) + "; use another common name."};
     }
     if (answer.output.status == fsm::Status::conflict) {
-        return Problem{Cause::conflict,
+        return Problem{Reason::certificate_in_use,
                        "Another token is for the certificate " +
                            shown(call.wanted.token.certificate) +
-                           "; revoke that token first, or use another common name.",
-                       Reason::certificate_in_use};
+                           "; revoke that token first, or use another common name."};
     }
     return unless_refused(answer.output, call.wanted);
 }
@@ -176,7 +172,7 @@ Claim claim_of(const ListTokens& /*call*/) {
 Result<fsm::SharedTokens> result_of(const ListTokens& /*call*/, ConfirmTokens::Answer& /*answer*/,
                                     const Context& context) {
     if (!context.caller.store().tokens) {
-        return passing(Cause::unavailable, "This node doesn't know the store's tokens yet; retry.");
+        return passing(Reason::not_ready, "This node doesn't know the store's tokens yet; retry.");
     }
     return context.caller.store().tokens;
 }
@@ -184,7 +180,7 @@ Result<fsm::SharedTokens> result_of(const ListTokens& /*call*/, ConfirmTokens::A
 Result<Write> query_of(SignIn& call, const Terms& terms) {
     const Caller& caller = terms.caller;
     if (caller.state() == Caller::State::anyone) {
-        return Problem{Cause::conflict,
+        return Problem{Reason::wrong_state,
                        "This cluster has no tokens, so there is nothing to sign in to."};
     }
     const fsm::Token* const parent = caller.state() == Caller::State::missing
@@ -208,7 +204,7 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
     // The cluster's administrators may choose any store.
     if (call.store != fsm::default_store_id &&
         caller.chosen_store().value_or(home.name) != home.name) {
-        return Problem{Cause::forbidden, "Your token is only for its own store."};
+        return Problem{Reason::not_permitted, "Your token is only for its own store."};
     }
     std::vector<fsm::Token> tokens;
     if (parent->kind != fsm::Token::Kind::login) {

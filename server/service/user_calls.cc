@@ -96,7 +96,7 @@ Result<fsm::SharedTokens> result_of(const ReadUsers& call, ConfirmTokens::Answer
     const fsm::User* const own = caller.as_user();
     if (call.who == Claim::Who::token && !caller.allows(fsm::Access::admin) &&
         (own == nullptr || (own->name != call.user && !own->has_role(call.role)))) {
-        return Problem{Cause::forbidden, "Only administrators can see other users and roles."};
+        return Problem{Reason::not_permitted, "Only administrators can see other users and roles."};
     }
     if (!caller.store().tokens) {
         return unknown_store_tokens();
@@ -166,7 +166,7 @@ Awaitable<Result<EtcdWritten>> change_users(Service& service, Context& context,
         const Result<fsm::SharedTokens> tokens =
             co_await service.call(context, ReadUsers{.is_continuation = true});
         if (!tokens) {
-            context.receipt.discard_preparation(tokens.error().cause);
+            context.receipt.discard_preparation(tokens.error().reason);
             co_return tokens.error();
         }
         const std::optional<Problem> problem = co_await prepare_change(
@@ -175,7 +175,7 @@ Awaitable<Result<EtcdWritten>> change_users(Service& service, Context& context,
             context.receipt = {};
             const std::optional<Problem> unaudited =
                 co_await service.settle(context, command.user().substr(0, fsm::user_name_bytes_max),
-                                        end_of(problem->cause), true);
+                                        end_of(problem->reason), true);
             co_return unaudited.value_or(*problem);
         }
     }

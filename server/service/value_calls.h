@@ -36,7 +36,7 @@ Claim claim_of(const GetOutcome& get);
 struct Guard {
     std::optional<std::string> idempotency_key = {};
     // The client made the whole request depend on the value, so a missing one is
-    // Cause::missing_for_guard instead of Cause::not_found.
+    // Reason::missing_for_guard instead of Reason::no_such_value.
     bool is_conditional = false;
     // How long it waits for its name. Only a Put or a Transact that creates one value can wait.
     int wait_ms = 0;

@@ -18,7 +18,8 @@ std::string_view create_hint(const WriteSubject& subject) {
 
 Problem missing_for(const WriteSubject& subject) {
     Problem problem = missing_value(subject.name);
-    problem.cause = subject.guard.is_conditional ? Cause::missing_for_guard : Cause::not_found;
+    problem.reason =
+        subject.guard.is_conditional ? Reason::missing_for_guard : Reason::no_such_value;
     problem.detail += create_hint(subject);
     return problem;
 }
@@ -27,31 +28,29 @@ Problem operation_problem(const TransactionFailure& failure, const WriteSubject&
     const std::string name = shown(fsm::any_name(failure));
     switch (failure.reason()) {
         case TransactionFailure::NO_LEASE:
-            return {Cause::wrong_index, "The lease " + name + " doesn't exist.",
-                    Reason::no_such_lease};
+            return {Reason::no_such_lease, "The lease " + name + " doesn't exist."};
         case TransactionFailure::LEASE_FULL:
-            return {Cause::conflict,
+            return {Reason::lease_full,
                     "The lease " + name + " has " +
                         std::to_string(fsm::tied_values_max_of(fsm::any_name(failure))) +
-                        " values already.",
-                    Reason::lease_full};
+                        " values already."};
         case TransactionFailure::LEASE_TIED:
             return invalid("A lease can't have a lease itself: " + name + ".",
                            Reason::lease_has_lease);
         case TransactionFailure::TOO_MANY:
-            return {Cause::conflict,
-                    "With " + name + ", the request deletes more than " +
-                        std::to_string(fsm::deleted_together_max) +
-                        " values, including those that end with their lease; delete fewer at once.",
-                    Reason::too_many_deletes};
+            return {
+                Reason::too_many_deletes,
+                "With " + name + ", the request deletes more than " +
+                    std::to_string(fsm::deleted_together_max) +
+                    " values, including those that end with their lease; delete fewer at once."};
         default:
             break;
     }
     if (failure.current_index() == 0) {
-        return {Cause::wrong_index, "The condition failed: " + name + " doesn't exist." +
-                                        std::string(create_hint(subject))};
+        return {Reason::condition_failed, "The condition failed: " + name + " doesn't exist." +
+                                              std::string(create_hint(subject))};
     }
-    return {.cause = Cause::wrong_index,
+    return {.reason = Reason::condition_failed,
             .detail = "The condition failed: the current index of " + name + " is " +
                       std::to_string(failure.current_index()) + ".",
             .current_index = subject.name.empty() ? 0 : failure.current_index()};
@@ -91,10 +90,9 @@ std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& te
     if (value_bytes <= terms.max_value_bytes) {
         return std::nullopt;
     }
-    return Problem{.cause = Cause::too_large,
+    return Problem{.reason = Reason::value_too_large,
                    .detail = "The value is too large; the limit is " +
                              std::to_string(terms.max_value_bytes) + " bytes (--max-value-bytes).",
-                   .reason = Reason::value_too_large,
                    .max_value_bytes = terms.max_value_bytes};
 }
 
@@ -168,7 +166,7 @@ Problem write_problem(const fsm::Output& output, const WriteSubject& subject) {
         case fsm::Status::conflict:
             return wrong_index(output.index);
         case fsm::Status::already_exists:
-            return {.cause = Cause::already_exists,
+            return {.reason = Reason::value_exists,
                     .detail = "The value " + shown(subject.name) + " already exists.",
                     .current_index = output.index};
         default:

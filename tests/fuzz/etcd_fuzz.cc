@@ -95,7 +95,7 @@ void check_session(std::string_view input) {
 void check_json(Fields fields) {
     const etcd::Method& method = etcd::methods()[fields.byte() % etcd::methods().size()];
     const etcd::JsonRequests requests = etcd::parse_json_requests(method, fields.rest());
-    require(requests.status.code != etcd::GrpcCode::ok || method.open != nullptr ||
+    require(requests.status.code != GrpcCode::ok || method.open != nullptr ||
                 requests.messages.size() == 1,
             "a call has one request");
     require(nlohmann::json::accept(etcd::format_json_error(requests.status)), "an error is JSON");

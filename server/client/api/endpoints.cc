@@ -26,7 +26,7 @@ constexpr milliseconds waiting_write_slack{1'000};
 // Every node has the same quotas, and only a delete makes room.
 bool may_succeed_later(unsigned status, const Json& problem) {
     return status == 408 || status == 429 || status == 500 || (status >= 502 && status <= 504) ||
-           (status == 507 && string_of(problem, "code") != "QUOTA_EXCEEDED");
+           (status == 507 && !has_code(problem, Code::quota_exceeded));
 }
 
 // From the port of the etcd API, or from etcd itself. It says nothing about a value.
@@ -35,8 +35,9 @@ bool is_from_etcd(const server::HttpReply& reply, const Json& problem) {
            (member_of(problem, "code").is_number() || reply.body == "404 page not found\n");
 }
 
+// Decides by status and code, so that it also holds for a proxy and for a newer node's reasons.
 int exit_status_of(unsigned status, const Json& problem) {
-    if (status == 404 || (status == 412 && string_of(problem, "code") == "NOT_FOUND")) {
+    if (status == 404 || (status == 412 && has_code(problem, Code::not_found))) {
         return exit_not_found;
     }
     if (status == 304 || status == 412) {

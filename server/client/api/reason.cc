@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "server/client/api/json.h"
-
 namespace cairn::client {
 
 Reason problem_reason(const server::HttpReply& reply) {
@@ -13,8 +11,12 @@ Reason problem_reason(const server::HttpReply& reply) {
     }
     const std::string name = string_of(parse_json(reply.body), "reason");
     const auto* const known =
-        std::ranges::find(server::reason_names, name, &server::ReasonName::name);
-    return known == server::reason_names.end() ? Reason::none : known->reason;
+        std::ranges::find(server::reason_rows, name, &server::ReasonRow::name);
+    return known == server::reason_rows.end() ? Reason::none : known->reason;
+}
+
+bool has_code(const Json& problem, Code code) {
+    return string_of(problem, "code") == name_of(code);
 }
 
 }  // namespace cairn::client

@@ -56,7 +56,7 @@ plan::Problem BlockingReads::forbidden_or_throw(const Asked& asked) {
         throw RequestFailure{asked, {}};
     }
     refusal_ = asked;
-    return {server::Cause::forbidden, asked.verdict.reason};
+    return {server::Reason::not_permitted, asked.verdict.reason};
 }
 
 plan::Result<plan::ValuesPage> BlockingReads::read_values(const plan::ValuesQuery& query) {

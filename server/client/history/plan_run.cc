@@ -184,7 +184,7 @@ void PlanRun::make_own_plan() {
     const plan::Result<plan::Summary> summary = make_local_plan(request_, sink, session_);
     if (summary) {
         changes_.add_unchanged(summary->unchanged_count);
-    } else if (summary.error().cause == server::Cause::not_found) {
+    } else if (summary.error().status() == 404) {
         fail_without_values(summary.error().detail);
     } else if (summary.error().reason == Reason::too_many_changes && undo_ != nullptr) {
         throw Failure(

@@ -173,7 +173,7 @@ std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up
         }
         const Json problem = parse_json(asked.reply.body);
         // If all candidates gave up, nobody would lead once there is room again.
-        if (options.is_election && string_of(problem, "code") == "QUOTA_EXCEEDED") {
+        if (options.is_election && has_code(problem, Code::quota_exceeded)) {
             if (!std::exchange(was_full, true)) {
                 complain("waiting for room to store " + in_quotes(options.name) + ": " +
                          asked.verdict.reason);

@@ -9,6 +9,7 @@
 #include "server/base/rfc3339.h"
 #include "server/base/shell_word.h"
 #include "server/client/api/call.h"
+#include "server/client/api/reason.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
@@ -66,7 +67,7 @@ int fail(const Session& session, const Asked& asked) {
 
 Asked with_folder_hint(Asked asked, std::string_view name, std::string_view command) {
     if (asked.reply.status == 404 && name.ends_with('/') &&
-        string_of(parse_json(asked.reply.body), "reason") == "no_such_value") {
+        problem_reason(asked.reply) == Reason::no_such_value) {
         asked.verdict.reason += " For the folder, use: cairn " + std::string(command) + " " +
                                 server::printable(server::shell_word(name));
     }

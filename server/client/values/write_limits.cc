@@ -8,6 +8,7 @@
 #include "fsm/limits.h"
 #include "fsm/transaction.h"
 #include "server/base/printable.h"
+#include "server/base/reason_phrase.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
 #include "server/client/session/session.h"
@@ -16,13 +17,20 @@
 namespace cairn::client {
 namespace {
 
-Asked foreseen_error(unsigned status, const std::string& detail, Json problem) {
+Asked foreseen_error(Reason reason, const std::string& detail, std::size_t max_value_bytes = 0) {
+    const server::ReasonRow& row = row_of(reason);
+    Json problem{{"title", server::reason_phrase(row.status)},
+                 {"code", name_of(row.code)},
+                 {"reason", row.name}};
+    if (max_value_bytes != 0) {
+        problem["max_value_bytes"] = max_value_bytes;
+    }
     problem.update(Json{{"type", "about:blank"},
-                        {"status", status},
+                        {"status", row.status},
                         {"detail", detail},
                         {"outcome", "not_applied"}});
     Asked asked{.verdict = {.exit_status = exit_refused, .reason = detail}};
-    asked.reply.status = status;
+    asked.reply.status = static_cast<unsigned>(row.status);
     asked.reply.body = problem.dump();
     return asked;
 }
@@ -195,28 +203,21 @@ std::size_t WriteLimits::comment_bytes(std::string_view name) const {
 }
 
 Asked forbidden_write(std::string_view name) {
-    return foreseen_error(
-        403, "Your token doesn't allow writing " + server::in_quotes(name) + ".",
-        {{"title", "Forbidden"}, {"code", "FORBIDDEN"}, {"reason", "not_permitted"}});
+    return foreseen_error(Reason::not_permitted,
+                          "Your token doesn't allow writing " + server::in_quotes(name) + ".");
 }
 
 Asked oversized_write(std::size_t max_value_bytes) {
     return foreseen_error(
-        413,
+        Reason::value_too_large,
         fmt::format("The value is too large; the limit is {} bytes (--max-value-bytes).",
                     max_value_bytes),
-        {{"title", "Content Too Large"},
-         {"code", "TOO_LARGE"},
-         {"reason", "value_too_large"},
-         {"max_value_bytes", max_value_bytes}});
+        max_value_bytes);
 }
 
 Asked write_over_quota(const Quota& quota, const std::string& detail) {
     return foreseen_error(
-        507, detail,
-        {{"title", "Insufficient Storage"},
-         {"code", "QUOTA_EXCEEDED"},
-         {"reason", quota.owner == Quota::Owner::token ? "grant_full" : "store_full"}});
+        quota.owner == Quota::Owner::token ? Reason::grant_full : Reason::store_full, detail);
 }
 
 }  // namespace cairn::client

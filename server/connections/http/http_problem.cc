@@ -2,28 +2,12 @@
 
 #include <utility>
 
-#include <boost/beast/http/status.hpp>
-
 #include "server/base/append.h"
 #include "server/base/json_text.h"
+#include "server/base/reason_phrase.h"
 
 namespace cairn::server {
 namespace {
-
-std::pair<Code, Reason> names_of_refusal(int status) {
-    switch (status) {
-        case 408:
-            return {Code::timeout, Reason::timeout};
-        case 413:
-            return {Code::too_large, Reason::body_too_large};
-        case 414:
-            return {Code::uri_too_long, Reason::uri_too_long};
-        case 431:
-            return {Code::headers_too_large, Reason::headers_too_large};
-        default:
-            return {Code::invalid, Reason::invalid_request};
-    }
-}
 
 void append_member(std::string_view name, std::string_view text, std::string& out) {
     append_all(out, ",\"", name, "\":");
@@ -37,27 +21,17 @@ void append_member(std::string_view name, std::uint64_t number, std::string& out
 }  // namespace
 
 HttpProblem::HttpProblem(Problem of_service)
-    : status(status_of(of_service.cause)),
-      code(code_of(of_service.cause)),
-      problem(std::move(of_service)) {}
-
-HttpProblem::HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail)
-    : status(http_status), code(problem_code), problem(invalid(detail, reason)) {}
+    : status(of_service.status()), problem(std::move(of_service)) {}
 
 HttpProblem refusal(int status, std::string_view detail) {
-    const auto [code, reason] = names_of_refusal(status);
-    HttpProblem refused(status, code, reason, detail);
-    refused.problem.outcome = Outcome::not_applied;
+    const Reason reason = status == 408   ? Reason::timeout
+                          : status == 413 ? Reason::body_too_large
+                          : status == 414 ? Reason::uri_too_long
+                          : status == 431 ? Reason::headers_too_large
+                                          : Reason::invalid_request;
+    HttpProblem refused(Problem{reason, std::string(detail), Outcome::not_applied});
+    refused.status = status;
     return refused;
-}
-
-RequestEnd end_of_response(int status) {
-    if (status == 401 || status == 403 || status == 429) {
-        return {RequestEnd::Kind::denied, status};
-    }
-    const bool is_answer = status < 400 || status == 404 || status == 409 || status == 410 ||
-                           status == 412 || status == 504;
-    return {is_answer ? RequestEnd::Kind::answered : RequestEnd::Kind::refused, status};
 }
 
 void append_problem_json(const HttpProblem& problem, std::string& out) {
@@ -66,8 +40,8 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
     append_member("title", reason_phrase(problem.status), out);
     append_member("status", static_cast<std::uint64_t>(problem.status), out);
     append_member("detail", facts.detail, out);
-    append_member("code", name_of(problem.code), out);
-    append_member("reason", name_of(reason_of(facts)), out);
+    append_member("code", name_of(facts.code()), out);
+    append_member("reason", name_of(facts.reason), out);
     if (facts.outcome != Outcome::none) {
         append_member("outcome", name_of(facts.outcome), out);
     }
@@ -90,15 +64,6 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
     }
     out += problem.more_members;
     out += '}';
-}
-
-// Beast 1.81 has the phrases from before RFC 9110.
-std::string_view reason_phrase(int status) {
-    namespace http = boost::beast::http;
-    if (status == 413 || status == 422) {
-        return status == 413 ? "Content Too Large" : "Unprocessable Content";
-    }
-    return http::obsolete_reason(static_cast<http::status>(status));
 }
 
 std::string_view name_of(Outcome outcome) {

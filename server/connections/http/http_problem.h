@@ -14,25 +14,17 @@ namespace cairn::server {
 struct HttpProblem {
     // Implicit, so that a route can return what the service returned.
     HttpProblem(Problem of_service);
-    // One that only HTTP has.
-    HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail);
 
-    int status;
-    Code code;
-    Problem problem;                // its cause doesn't count
+    int status;  // that of the reason, unless HTTP has a more exact one, such as 408 or 501
+    Problem problem;
     std::string more_members = {};  // JSON, each with a comma in front
 };
 
 // For a request that can't be read. It was not applied.
 HttpProblem refusal(int status, std::string_view detail);
 
-// For a response that a front end has made without the service. It agrees with end_of(Cause).
-RequestEnd end_of_response(int status);
-
 void append_problem_json(const HttpProblem& problem, std::string& out);
 
-// "Not Found" for 404.
-std::string_view reason_phrase(int status);
 // "not_applied"; empty for none.
 std::string_view name_of(Outcome outcome);
 

@@ -8,6 +8,7 @@
 #include "server/base/append.h"
 #include "server/base/find_byte.h"
 #include "server/base/optional_whitespace.h"
+#include "server/base/reason_phrase.h"
 
 namespace cairn::server {
 namespace {

@@ -7,6 +7,8 @@
 
 #include <google/protobuf/util/json_util.h>
 #include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 
 #include "fsm/text.h"
 #include "server/base/base64.h"
@@ -224,6 +226,14 @@ bool parse_plain_body(std::string_view body, std::string& value) {
 }
 
 std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& member, Put& body) {
+    if (name == "comment") {
+        return invalid("\"comment\" belongs beside \"operations\", for the whole transaction.",
+                       Reason::unknown_member);
+    }
+    if (auto problem = check_member(name, {"value", "value_base64", "ttl", "prev_index", "create",
+                                           "lease", "lease_base64", "keep_expiry"})) {
+        return problem;
+    }
     if (name == "prev_index") {
         if (!member.is_number_unsigned()) {
             return invalid(
@@ -247,17 +257,6 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
         }
         body.ttl_ns = *ttl_ns;
         return std::nullopt;
-    }
-    if (name == "comment") {
-        return invalid("\"comment\" belongs beside \"operations\", for the whole transaction.",
-                       Reason::unknown_member);
-    }
-    if (name != "value" && name != "value_base64") {
-        return invalid(
-            "The body has an unknown member " + shown(name) +
-                "; supported: value, value_base64, ttl, prev_index, create, lease, lease_base64, "
-                "keep_expiry.",
-            Reason::unknown_member);
     }
     if (!member.is_string()) {
         return invalid(
@@ -288,6 +287,16 @@ CheckedJson parse_json_body(std::string_view body, std::size_t values_max, Value
         reader.result.document = nlohmann::json::value_t::discarded;
     }
     return std::move(reader.result);
+}
+
+std::optional<Problem> check_member(std::string_view name,
+                                    std::initializer_list<std::string_view> members) {
+    if (std::ranges::find(members, name) != members.end()) {
+        return std::nullopt;
+    }
+    return invalid(fmt::format("The body has an unknown member {}; supported: {}.", shown(name),
+                               fmt::join(members, ", ")),
+                   Reason::unknown_member);
 }
 
 void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> names) {

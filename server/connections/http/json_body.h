@@ -41,6 +41,10 @@ CheckedJson parse_json_body(std::string_view body, std::size_t values_max = json
 // program's unset variable must not drop one.
 void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> names);
 
+// Refuses a member that isn't one of `members`, with an error that lists them.
+std::optional<Problem> check_member(std::string_view name,
+                                    std::initializer_list<std::string_view> members);
+
 // Parses text that has passed parse_json_body() in protobuf's JSON mapping. If it returns false,
 // protobuf_json_error() says why.
 bool parse_protobuf_json(std::string_view text, google::protobuf::Message& message);

@@ -321,8 +321,7 @@ Task Contender::leave() {
         problem = co_await remove_key();
     }
     // A token that is gone can't remove anything.
-    if (problem && problem->cause != Cause::unauthorized &&
-        problem->refusal != fsm::Refusal::lease_not_found) {
+    if (problem && problem->status() != 401 && problem->refusal != fsm::Refusal::lease_not_found) {
         spdlog::warn("can't remove the key {} of an etcd lock; it ends with its lease: {}",
                      shown(result_.key), problem->detail);
     }

@@ -49,7 +49,7 @@ void KeepAliveStream::take_request(std::string_view bytes) {
     Status status = parse(bytes, request_bytes_max, request);
     Charge charge(Use::call, service_->open_account(context_));
     if (!charge.try_set(call_charge_bytes)) {
-        status = status_for({.cause = Cause::overloaded});
+        status = status_for({.reason = Reason::overloaded});
     }
     if (status.code != GrpcCode::ok) {
         renewal = Reply{std::move(status)};

@@ -57,16 +57,17 @@ Awaitable<Result<fsm::LeaseId>> grant_session(const Call& call) {
 Status lock_status_for(const Problem& problem, const Caller& caller) {
     Status status = status_for(problem, caller);
     if (status.message.starts_with("etcdserver: ") && status.code != GrpcCode::unavailable &&
-        problem.cause != Cause::overloaded && problem.cause != Cause::too_many_attempts) {
+        problem.code() != Code::overloaded && problem.reason != Reason::too_many_attempts) {
         status.code = GrpcCode::unknown;
     }
     return status;
 }
 
 bool is_temporary(const Problem& problem) {
-    const bool can_pass = problem.cause == Cause::unavailable || problem.cause == Cause::timeout ||
-                          problem.cause == Cause::overloaded ||
-                          problem.cause == Cause::too_old;  // the history ended during a long read
+    const bool can_pass =
+        problem.code() == Code::unavailable || problem.code() == Code::timeout ||
+        problem.code() == Code::overloaded ||
+        problem.reason == Reason::index_too_old;  // the history ended during a long read
     return can_pass && problem.failure != Failure::draining &&
            problem.failure != Failure::suspended && !problem.has_ready_peer;
 }

@@ -83,7 +83,7 @@ std::size_t request_bytes_max(const ServiceOptions& options) {
 Status parse(std::string_view bytes, std::size_t bytes_max,
              google::protobuf::MessageLite& request) {
     if (bytes.size() > bytes_max) {
-        return status_for({.cause = Cause::too_large});
+        return status_for({.reason = Reason::body_too_large});
     }
     if (!request.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         return {GrpcCode::internal, "grpc: error unmarshalling request: it is no " +
@@ -115,8 +115,8 @@ Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& cont
     std::optional<Problem> problem = co_await service.confirm(context);
     if (problem) {
         std::optional<Problem> unaudited =
-            co_await service.settle(context, {}, end_of(problem->cause), false);
-        context.receipt.discard_preparation(problem->cause);
+            co_await service.settle(context, {}, end_of(problem->reason), false);
+        context.receipt.discard_preparation(problem->reason);
         problem = unaudited ? std::move(unaudited) : std::move(problem);
     }
     co_return problem;

@@ -15,6 +15,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/base/error_table.h"
 #include "server/service/service.h"
 
 namespace google::protobuf {
@@ -27,23 +28,6 @@ namespace cairn::server::etcd {
 // etcd's Go client can refuse a version that is more than one behind its own.
 inline constexpr std::string_view server_version = "3.7.1";
 inline constexpr std::string_view cluster_version = "3.7.0";
-
-enum class GrpcCode : std::uint8_t {
-    ok = 0,
-    cancelled = 1,
-    unknown = 2,
-    invalid_argument = 3,
-    deadline_exceeded = 4,
-    not_found = 5,
-    permission_denied = 7,
-    resource_exhausted = 8,
-    failed_precondition = 9,
-    out_of_range = 11,
-    unimplemented = 12,
-    internal = 13,
-    unavailable = 14,
-    unauthenticated = 16,
-};
 
 struct Status {
     GrpcCode code = GrpcCode::ok;

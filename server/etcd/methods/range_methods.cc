@@ -82,7 +82,7 @@ class PagedStream : public MethodStream, public std::enable_shared_from_this<Pag
         self->hold(call.context.room.factor * self->reader_->page_memory_bytes);
         // A response that has begun goes on when there is room, however long that takes.
         const bool goes_on =
-            !problem || (problem->cause == Cause::overloaded && self->reader_->head.has_header());
+            !problem || (problem->code() == Code::overloaded && self->reader_->head.has_header());
         if (!goes_on || self->end_) {
             self->finish(problem ? status_for(*problem, call.context.caller) : Status());
         } else {
@@ -152,7 +152,7 @@ class RangeStream final : public PagedStream {
             status.code != GrpcCode::ok) {
             finish(std::move(status));
         } else if (const fsm::Refusal fault = fsm::txn_fault(txn); fault != fsm::Refusal::none) {
-            finish(status_for({.cause = Cause::invalid, .refusal = fault}));
+            finish(status_for({.reason = Reason::invalid_request, .refusal = fault}));
         } else if (fsm::is_sorted(range)) {
             finish({GrpcCode::unimplemented, "RangeStream does not support custom sort orders"});
         } else if (fsm::is_filtered(range)) {

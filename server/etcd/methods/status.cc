@@ -8,15 +8,11 @@
 #include <boost/algorithm/string/case_conv.hpp>
 
 #include "server/base/enum_table.h"
+#include "server/base/error_table.h"
 #include "server/etcd/methods/method_support.h"
 
 namespace cairn::server::etcd {
 namespace {
-
-struct Error {
-    GrpcCode code;
-    std::string_view text;
-};
 
 struct RefusalError {
     fsm::Refusal refusal;
@@ -110,56 +106,27 @@ constexpr RefusalError refusal_errors[] = {
 static_assert(is_indexed_by(refusal_errors, &RefusalError::refusal,
                             static_cast<std::size_t>(fsm::last_refusal) + 1));
 
-Error error_for(fsm::Refusal refusal) {
+GrpcError error_for(fsm::Refusal refusal) {
     const RefusalError& row = refusal_errors[static_cast<std::size_t>(refusal)];
     return {row.code, row.text};
 }
 
-// Without a text if etcd has no such error.
-Error error_for(const Problem& problem) {
-    switch (problem.cause) {
-        case Cause::unauthorized:
-            return {GrpcCode::unauthenticated, "etcdserver: invalid auth token"};
-        case Cause::forbidden:
-            return {GrpcCode::permission_denied, "etcdserver: permission denied"};
-        case Cause::too_large:
-            return {GrpcCode::invalid_argument, "etcdserver: request is too large"};
-        case Cause::too_many_attempts:
-        case Cause::overloaded:
-            // Clients may take this for a request that had no effect.
-            return problem.outcome == Outcome::unknown
-                       ? Error{GrpcCode::unavailable, "etcdserver: request timed out"}
-                       : Error{GrpcCode::resource_exhausted, "etcdserver: too many requests"};
-        case Cause::timeout:
-            return {GrpcCode::unavailable, "etcdserver: request timed out"};
-        case Cause::disk_full:
-        case Cause::quota_exceeded:
-            return {GrpcCode::resource_exhausted, "etcdserver: mvcc: database space exceeded"};
-        case Cause::unavailable:
-            return {GrpcCode::unavailable,
-                    problem.failure == Failure::no_leader     ? "etcdserver: no leader"
-                    : problem.failure == Failure::dropped     ? "etcdserver: leader changed"
-                    : problem.failure == Failure::draining    ? "etcdserver: server stopped"
-                    : problem.failure == Failure::interrupted ? "etcdserver: request timed out, "
-                                                                "possibly due to previous leader "
-                                                                "failure"
-                                                              : ""};
-        case Cause::invalid:
-            return {GrpcCode::invalid_argument, ""};
-        case Cause::not_found:
-        case Cause::too_old:
-        case Cause::wrong_index:
-        case Cause::missing_for_guard:
-        case Cause::already_exists:
-        case Cause::conflict:
-        case Cause::unsupported_media_type:
-        case Cause::idempotency_mismatch:
-        case Cause::internal:
-            break;
+GrpcError error_for(const Problem& problem) {
+    // Clients may take etcd's "too many requests" for a request that had no effect.
+    if (problem.outcome == Outcome::unknown &&
+        (problem.code() == Code::overloaded || problem.reason == Reason::too_many_attempts)) {
+        return row_of(Reason::timeout).grpc;
     }
-    return {problem.reason == Reason::no_such_store ? GrpcCode::failed_precondition
-                                                    : GrpcCode::internal,
-            ""};
+    GrpcError error = row_of(problem.reason).grpc;
+    if (problem.code() == Code::unavailable) {
+        error.text = problem.failure == Failure::no_leader  ? "etcdserver: no leader"
+                     : problem.failure == Failure::dropped  ? "etcdserver: leader changed"
+                     : problem.failure == Failure::draining ? "etcdserver: server stopped"
+                     : problem.failure == Failure::interrupted
+                         ? "etcdserver: request timed out, possibly due to previous leader failure"
+                         : "";
+    }
+    return error;
 }
 
 struct Hint {
@@ -184,7 +151,7 @@ Status status_for(const Problem& problem) {
     if (problem.has_ready_peer) {
         return {GrpcCode::unavailable, "there is no connection available"};
     }
-    const Error error =
+    const GrpcError error =
         problem.refusal == fsm::Refusal::none ? error_for(problem) : error_for(problem.refusal);
     return {error.code, error.text.empty() ? "cairn: " + problem.detail : std::string(error.text)};
 }
@@ -194,13 +161,13 @@ Status status_for(const Problem& problem, const Caller& caller) {
     const bool lacks_credentials =
         caller.state() == Caller::State::missing ||
         (caller.state() == Caller::State::anyone && !caller.has_sent_token());
-    if (problem.cause == Cause::unauthorized && lacks_credentials) {
+    if (problem.status() == 401 && lacks_credentials) {
         return {GrpcCode::invalid_argument, "etcdserver: user name is empty"};
     }
     // After "invalid auth token", clients sign in and try again, which can't help a certificate.
-    if (problem.cause == Cause::unauthorized && caller.state() == Caller::State::unknown &&
+    if (problem.status() == 401 && caller.state() == Caller::State::unknown &&
         !caller.has_sent_token()) {
-        return status_for({.cause = Cause::forbidden});
+        return status_for({.reason = Reason::not_permitted});
     }
     return status_for(problem);
 }
@@ -208,11 +175,11 @@ Status status_for(const Problem& problem, const Caller& caller) {
 // The stream may have begun before authentication was turned on, or before the password changed.
 // Clients sign in and resume only after this code; one that has no valid password is refused then.
 Status stream_status_for(const Problem& problem, const Caller& caller) {
-    if (problem.cause == Cause::unauthorized && !caller.has_sent_token()) {
+    if (problem.status() == 401 && !caller.has_sent_token()) {
         return {GrpcCode::unavailable, "etcdserver: user name is empty"};
     }
     Status status = status_for(problem);
-    if (problem.cause == Cause::unauthorized && caller.has_sent_sign_in_token()) {
+    if (problem.status() == 401 && caller.has_sent_sign_in_token()) {
         status.code = GrpcCode::unavailable;
     }
     return status;

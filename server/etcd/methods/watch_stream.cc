@@ -207,7 +207,7 @@ void WatchStream::refuse_watch(const Problem& problem) {
                                   : status.code == GrpcCode::invalid_argument ? "InvalidArgument"
                                                                               : "ResourceExhausted";
     // Only a lack of room for the watch itself lasts.
-    if (problem.cause == Cause::overloaded && problem.reason != Reason::too_many_streams) {
+    if (problem.code() == Code::overloaded && problem.reason != Reason::too_many_streams) {
         status.code = GrpcCode::unavailable;
     }
     if (status.code == GrpcCode::unavailable) {

@@ -15,6 +15,7 @@
 
 #include "server/base/append.h"
 #include "server/base/json_text.h"
+#include "server/base/reason_phrase.h"
 #include "server/connections/http/http_problem.h"
 #include "server/connections/http/json_errors.h"
 #include "server/etcd/transport/transport.h"

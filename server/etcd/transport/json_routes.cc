@@ -163,7 +163,7 @@ Awaitable<std::optional<GrpcCode>> answer_without_method(GatewayState& gateway,
     const std::optional<GrpcCode> code =
         check_json_destination(gateway.options.api, http, method, context.route, response);
     if (code == GrpcCode::permission_denied) {  // refused with or without its line
-        std::ignore = co_await service.settle(context, {}, end_of(Cause::forbidden), false);
+        std::ignore = co_await service.settle(context, {}, end_of(Reason::not_permitted), false);
     }
     if (code || method != nullptr) {
         co_return code;

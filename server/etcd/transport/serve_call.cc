@@ -110,7 +110,7 @@ struct CallSteps : IncomingCall {
         const GrpcCode code = reply.status.code;
         // In the audit log, 429 means too many wrong tokens.
         const RequestEnd audited = code == GrpcCode::resource_exhausted
-                                       ? end_of(Cause::overloaded)
+                                       ? end_of(Reason::overloaded)
                                        : end_of_response(http_status_of(code));
         const std::optional<Problem> unaudited =
             co_await call.service.settle(call.context, {}, audited, method->traits.is_change);

@@ -116,7 +116,7 @@ Awaitable<Status> require_token(Service& service, Context& context) {
     if (!problem && !context.caller.is_admitted()) {
         problem = context.caller.refusal();
         std::optional<Problem> unaudited =
-            co_await service.settle(context, {}, end_of(problem->cause), false);
+            co_await service.settle(context, {}, end_of(problem->reason), false);
         problem = unaudited ? std::move(unaudited) : std::move(problem);
     }
     co_return problem ? status_for(*problem, context.caller) : Status();

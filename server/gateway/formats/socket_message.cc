@@ -6,6 +6,7 @@
 #include "fsm/transaction.h"
 #include "server/base/append.h"
 #include "server/base/json_text.h"
+#include "server/base/reason_phrase.h"
 #include "server/connections/http/http_problem.h"
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
@@ -203,11 +204,11 @@ std::string error_message(MessageId id, const Problem& problem, StreamEncoding e
     message.set_cursor(cursor ? cursor->format() : "");
     v1::Problem& error = *message.mutable_error();
     error.set_type("about:blank");
-    error.set_status(status_of(problem.cause));
+    error.set_status(problem.status());
     error.set_title(std::string(reason_phrase(error.status())));
     error.set_detail(valid_utf8(problem.detail));
-    error.set_code(std::string(name_of(code_of(problem.cause))));
-    error.set_reason(std::string(name_of(reason_of(problem))));
+    error.set_code(std::string(name_of(problem.code())));
+    error.set_reason(std::string(name_of(problem.reason)));
     error.set_max_value_bytes(problem.max_value_bytes);
     error.set_outcome(std::string(name_of(problem.outcome)));
     error.set_current_index(problem.current_index);

@@ -1,6 +1,10 @@
 #include "server/gateway/formats/transaction_json.h"
 
+#include <iterator>
+
 #include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 
 #include "fsm/transaction.h"
 #include "server/base/duration.h"
@@ -33,9 +37,12 @@ MaybeProblem take_named(const nlohmann::json& json, std::string_view index_name,
 
 // One operation, such as {"check":{"name":"c","index":7}}.
 MaybeProblem take_operation(nlohmann::json& json, Message& message) {
-    erase_nulls(json, {"put", "delete", "check", "get"});
+    const auto kinds = {"put", "delete", "check", "get"};
+    erase_nulls(json, kinds);
     if (!json.is_object() || json.size() != 1) {
-        return invalid("must be an object with one member: put, delete, check or get");
+        return invalid(fmt::format("must be an object with one member: {} or {}",
+                                   fmt::join(kinds.begin(), kinds.end() - 1, ", "),
+                                   *std::rbegin(kinds)));
     }
     const std::string kind = json.begin().key();
     nlohmann::json& content = json.begin().value();
@@ -75,7 +82,8 @@ MaybeProblem take_operation(nlohmann::json& json, Message& message) {
         fsm::set_any_name(*name, *message.mutable_get());
         return take_named(content, "", [](fsm::Index) {});
     }
-    return invalid("has an unknown type " + shown(kind) + "; supported: put, delete, check, get");
+    return invalid(
+        fmt::format("has an unknown type {}; supported: {}", shown(kind), fmt::join(kinds, ", ")));
 }
 
 fsm::Value value_of(const atomix::multiraft::atomic::value::v1::Value& message,

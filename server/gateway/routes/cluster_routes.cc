@@ -72,7 +72,7 @@ HttpResponse readyz_response(const ApiRequest& request, const ClusterStatus& sta
     if (!status.ready) {
         const std::string& reason = status.not_ready_reason;
         Problem problem =
-            passing(Cause::unavailable, reason.empty() ? "This node is not ready." : reason);
+            passing(Reason::not_ready, reason.empty() ? "This node is not ready." : reason);
         problem.leader = status.leader;
         return problem;
     }
@@ -169,10 +169,8 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
             "\"learner\":true for a member that never votes.");
     }
     for (const auto& [key, value] : json.items()) {
-        if (key != "id" && key != "raft" && key != "learner" && key != "disk_id") {
-            return invalid("The body has an unknown member " + shown(key) +
-                               "; supported: id, raft, learner, disk_id.",
-                           Reason::unknown_member);
+        if (auto problem = check_member(key, {"id", "raft", "learner", "disk_id"})) {
+            return *std::move(problem);
         }
     }
     if (!id || *id == 0 || *id > node_id_max) {

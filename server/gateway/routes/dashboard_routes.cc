@@ -108,7 +108,7 @@ HttpResponse file_or_problem(const ApiRequest& request, std::string_view name,
                              std::string if_missing) {
     std::optional<HttpResponse> response = file_response(request, name);
     if (!response) {
-        return Problem{Cause::not_found, std::move(if_missing), Reason::no_such_path};
+        return Problem{Reason::no_such_path, std::move(if_missing)};
     }
     add_page_headers({}, *response);
     return std::move(*response);

@@ -24,8 +24,8 @@ std::string flag_folder(const ApiRequest& request) {
 }
 
 HttpResponse flag_failure(const ApiRequest& request, const FlagError& error,
-                          Cause cause = Cause::invalid) {
-    HttpResponse response = Problem{cause, {}};
+                          Reason reason = Reason::invalid_request) {
+    HttpResponse response = Problem{reason, {}};
     append_flag_error(request.route->has_variable() ? std::optional<std::string_view>(request.name)
                                                     : std::nullopt,
                       error, response.body);
@@ -52,7 +52,7 @@ HttpResponse flags_response(const ApiRequest& request, const Get::Answer& found,
                             const FlagContext& context) {
     if (!found.value) {
         const Problem missing = missing_value(one_flag_query(request).name);
-        return flag_failure(request, {"FLAG_NOT_FOUND", missing.detail}, Cause::not_found);
+        return flag_failure(request, {"FLAG_NOT_FOUND", missing.detail}, Reason::no_such_value);
     }
     HttpResponse response;
     if (const auto error = append_flag(request.name, *found.value->bytes, context, response.body)) {
@@ -121,7 +121,7 @@ Awaitable<HttpResponse> evaluate_flags(ApiRequest& request) {
         found = co_await read(false);
     }
     if (!found) {
-        co_return found.error().cause == Cause::invalid
+        co_return found.error().code() == Code::invalid
             ? flag_failure(request, {"GENERAL", found.error().detail})
             : HttpResponse(found.error());
     }

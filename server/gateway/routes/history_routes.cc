@@ -81,12 +81,12 @@ Awaitable<HttpResponse> post_forget(ApiRequest& request) {
         if (!found) {
             Problem problem = found.error();
             problem.outcome = Outcome::not_applied;
-            if (problem.cause == Cause::too_old) {
+            if (problem.reason == Reason::index_too_old) {
                 problem.detail +=
                     " Nothing was erased, and snapshots can still have older values. To erase "
                     "them, repeat the request with that index.";
             }
-            request.context.receipt.discard_preparation(problem.cause);
+            request.context.receipt.discard_preparation(problem.reason);
             co_return problem;
         }
         forget.index = request.context.receipt.served.value_or(Served()).index;

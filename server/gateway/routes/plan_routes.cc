@@ -17,10 +17,9 @@ HttpResponse conflicts_response(const plan::PlanResult& result) {
         first.reason == plan::Item::Reason::exists
             ? R"(To replace such values, add "overwrite":true. To leave them out, add )"
             : "To leave such values out, add ";
-    HttpProblem problem(Problem{Cause::conflict,
+    HttpProblem problem(Problem{Reason::conflicting_changes,
                                 "Nothing was changed, because " + shown(first.name) + ' ' +
-                                    first.detail + ". " + way + R"("skip_conflicts":true.)",
-                                Reason::conflicting_changes});
+                                    first.detail + ". " + way + R"("skip_conflicts":true.)"});
     problem.more_members.reserve(result.response_bytes);
     append_conflicts_member(result, false, problem.more_members);
     return problem;

@@ -185,7 +185,7 @@ std::uint64_t hexadecimal_id_of(std::string_view text);
 
 inline Problem unsupported_media_type(
     std::string_view detail = "Send the body as JSON with Content-Type: application/json.") {
-    return {Cause::unsupported_media_type, std::string(detail)};
+    return {Reason::unsupported_media_type, std::string(detail)};
 }
 
 }  // namespace cairn::server

@@ -43,8 +43,9 @@ std::string allowed_methods(std::span<const Route> found) {
 }
 
 HttpResponse wrong_method(int status, std::string_view detail) {
-    HttpProblem problem(status, Code::method_not_allowed, Reason::method_not_allowed, detail);
-    problem.problem.outcome = Outcome::not_applied;
+    HttpProblem problem(
+        Problem{Reason::method_not_allowed, std::string(detail), Outcome::not_applied});
+    problem.status = status;
     return problem;
 }
 
@@ -52,17 +53,16 @@ HttpResponse wrong_method(int status, std::string_view detail) {
 std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     const HttpRequest& http = request.http;
     if (const auto refusal = host_refusal(http, request.options.allowed_hosts)) {
-        return HttpProblem(421, Code::forbidden, Reason::host_not_allowed, *refusal);
+        return Problem{Reason::host_not_allowed, *refusal};
     }
     if (request.route == nullptr && method_name(http.method) == other_method) {
         return wrong_method(501, "The method " + shown(http.method) + " is not supported.");
     }
     if (request.routes.empty()) {
         const bool is_of_etcd = request.path.starts_with("/v3/") || request.path == "/version";
-        return Problem{Cause::not_found,
+        return Problem{Reason::no_such_path,
                        std::string("This path does not exist; /openapi.json lists all paths.") +
-                           (is_of_etcd ? " The etcd API has its own port, set with --etcd." : ""),
-                       Reason::no_such_path};
+                           (is_of_etcd ? " The etcd API has its own port, set with --etcd." : "")};
     }
     if (request.route == nullptr && http.method != "OPTIONS") {
         const std::string methods = allowed_methods(request.routes);
@@ -74,10 +74,9 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     }
     const bool is_stream = (request.routes.front().inputs & Input::websocket) != 0;
     if ((request.is_write || is_stream) && !origin_allowed(http, request.options.origins)) {
-        return Problem{Cause::forbidden,
+        return Problem{Reason::origin_not_allowed,
                        "Web pages of other origins can't write or open streams; allow an origin "
-                       "with --allowed-origin.",
-                       Reason::origin_not_allowed};
+                       "with --allowed-origin."};
     }
     return std::nullopt;
 }
@@ -207,8 +206,8 @@ std::optional<Problem> read_inputs(ApiRequest& request) {
         request.name = *request.parameters.name;
     }
     if (error) {
-        return invalid(*error,
-                       request.parameters.has_unknown ? Reason::unknown_parameter : Reason::none);
+        return invalid(*error, request.parameters.has_unknown ? Reason::unknown_parameter
+                                                              : Reason::invalid_request);
     }
     if ((route.inputs & Input::name) != 0) {
         if (std::optional<Problem> problem = check_path_name(request)) {

@@ -11,7 +11,7 @@ namespace {
 constexpr std::string_view websocket_version = "13";  // the only one, RFC 6455
 
 HttpResponse upgrade_required(std::string_view detail) {
-    HttpResponse response = HttpProblem(426, Code::invalid, Reason::websocket_required, detail);
+    HttpResponse response = Problem{Reason::websocket_required, std::string(detail)};
     response.add_header("Upgrade", "websocket");
     response.add_header("Sec-WebSocket-Version", websocket_version);
     return response;

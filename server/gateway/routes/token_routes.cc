@@ -101,10 +101,8 @@ Result<CreateToken> parse_new_token(const ApiRequest& request) {
             "with an optional \"ttl\" and \"certificate\".");
     }
     for (const auto& [key, value] : json.items()) {
-        if (key != "name" && key != "grants" && key != "ttl" && key != "certificate") {
-            return invalid("The body has an unknown member " + shown(key) +
-                               "; supported: name, grants, ttl, certificate.",
-                           Reason::unknown_member);
+        if (auto problem = check_member(key, {"name", "grants", "ttl", "certificate"})) {
+            return *std::move(problem);
         }
     }
     CreateToken call;
@@ -274,8 +272,7 @@ void set_cookie(const ApiRequest& request, const LoginCookie& cookie, std::int64
 
 // Only pages of this very node use its cookie.
 Problem other_page() {
-    return {Cause::forbidden, "Only this node's own dashboard can use sessions.",
-            Reason::origin_not_allowed};
+    return {Reason::origin_not_allowed, "Only this node's own dashboard can use sessions."};
 }
 
 Awaitable<HttpResponse> post_session(ApiRequest& request) {

@@ -108,8 +108,8 @@ HttpResponse found_response(const ApiRequest& request, const Get::Answer& found)
     if (!found.value) {
         Problem problem = missing_value(request.name);
         // RFC 9110 §13.1.1: If-Match fails if there is no value.
-        problem.cause =
-            match.kind == Precondition::Kind::absent ? Cause::not_found : Cause::missing_for_guard;
+        problem.reason = match.kind == Precondition::Kind::absent ? Reason::no_such_value
+                                                                  : Reason::missing_for_guard;
         return problem;
     }
     const fsm::Value& value = *found.value;
@@ -327,7 +327,7 @@ Result<List> parse_list(const ApiRequest& request) {
     const Parameters& given = request.parameters;
     if (given.at &&
         request.service.view(request.context).is_foreign(given.stream.cluster.value_or(0))) {
-        return Problem{Cause::too_old,
+        return Problem{Reason::index_too_old,
                        "That moment belongs to another cluster; start the list again."};
     }
     return List{.prefix = given.prefix,

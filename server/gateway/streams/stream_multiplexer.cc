@@ -123,7 +123,7 @@ Task StreamMultiplexer::handle(std::shared_ptr<void> owner, std::uint64_t id,
         const std::string_view name =
             message.has_txn() ? std::string_view() : fsm::any_name(message);
         const std::optional<Problem> unaudited = co_await service_.settle(
-            context_, name, end_of(problem.cause), !message.input().has_get());
+            context_, name, end_of(problem.reason), !message.input().has_get());
         answer(error_message(id, unaudited.value_or(problem), encoding_));
     }
 }
@@ -135,11 +135,9 @@ Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
         is_in_use(id) ? invalid(id_in_use) : parse_subscribe(subscribe, encoding_);
     if (request && channels_.size() >= limits_.subscriptions_max) {
         context_.account->count_rejection(ClientLimit::subscriptions);
-        request =
-            Problem{Cause::overloaded,
-                    "A WebSocket can have at most " + std::to_string(limits_.subscriptions_max) +
-                        " subscriptions; open another.",
-                    Reason::too_many_streams};
+        request = Problem{Reason::too_many_streams, "A WebSocket can have at most " +
+                                                        std::to_string(limits_.subscriptions_max) +
+                                                        " subscriptions; open another."};
     }
     if (!request) {
         answer(error_message(id, request.error(), encoding_));
@@ -167,9 +165,8 @@ Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
 void StreamMultiplexer::unsubscribe(std::uint64_t id) {
     const auto found = channels_.find(id);
     if (found == channels_.end()) {
-        const Problem problem{Cause::not_found,
-                              "There is no subscription with the id " + std::to_string(id) + ".",
-                              Reason::no_such_subscription};
+        const Problem problem{Reason::no_such_subscription,
+                              "There is no subscription with the id " + std::to_string(id) + "."};
         answer(error_message(id, problem, encoding_));
         return;
     }
@@ -193,9 +190,9 @@ Awaitable<Result<StreamMultiplexer::Command>> StreamMultiplexer::admit_command(
         co_return invalid(id_in_use);
     }
     if (commands_.size() >= limits_.commands_max) {
-        co_return Problem{Cause::overloaded, "A WebSocket can have at most " +
-                                                 std::to_string(limits_.commands_max) +
-                                                 " unfinished commands; wait for responses."};
+        co_return Problem{Reason::overloaded, "A WebSocket can have at most " +
+                                                  std::to_string(limits_.commands_max) +
+                                                  " unfinished commands; wait for responses."};
     }
     Parameters parameters;
     for (const auto& [name, value] :
@@ -210,14 +207,14 @@ Awaitable<Result<StreamMultiplexer::Command>> StreamMultiplexer::admit_command(
     const bool is_large = message_bytes > small_buffer_bytes_max;
     Charge call(Use::call, context_.account);
     if (!call.try_set(call_charge_bytes + (is_large ? 0 : 2 * message_bytes))) {
-        co_return passing(Cause::overloaded,
+        co_return passing(Reason::overloaded,
                           "This node has too many unfinished commands; wait for responses.");
     }
     WaitingCharge write(service_.charges(), Use::write, context_.account);
     if (is_large) {
         const bool has_room = co_await write.take(2 * message_bytes);
         if (!has_room) {
-            co_return passing(Cause::overloaded, too_much_buffered);
+            co_return passing(Reason::overloaded, too_much_buffered);
         }
     }
     co_return Command{message.id(), parameters.timeout_ms, parameters.wait_ms, std::move(call),
@@ -252,7 +249,7 @@ Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command
     WriteInput input{fsm::any_name(message), std::move(*message.mutable_input()), std::move(guard)};
     Result<fsm::Output> output = co_await call_input(service_, context, std::move(input));
     if (is_read && is_full()) {
-        output = Problem{Cause::overloaded,
+        output = Problem{Reason::overloaded,
                          "Too many unread responses on this WebSocket; read them, then retry."};
     }
     co_await reply(id, output, context.receipt);

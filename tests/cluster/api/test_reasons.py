@@ -6,15 +6,27 @@ from pathlib import Path
 SERVER = Path(__file__).resolve().parents[3] / "server"
 
 
-def test_the_lists_of_reasons_are_equal():
-    header = (SERVER / "base/problem_reason.h").read_text()
-    names = re.findall(r'{Reason::(\w+), "\1"}', header)
-    assert names == re.findall(r'"(\w+)"}', header) and "value_too_large" in names
+def table_rows():
+    """The rows of the node's table, as (status, code, reason)."""
+    header = (SERVER / "base/error_table.h").read_text()
+    codes = dict(re.findall(r'{Code::(\w+),\s+"(\w+)"', header))
+    rows = re.findall(r'{Reason::\w+,\s+"(\w+)",\s+(\d+),\s+Code::(\w+)', header)
+    assert len(rows) == header.count("{Reason::") - 1  # all but Reason::none
+    return [(int(status), codes[code], reason) for reason, status, code in rows]
+
+
+def test_the_reference_has_the_rows_of_the_table():
+    rows = table_rows()
     document = json.loads((SERVER / "gateway/routes/openapi.json").read_text())
     members = document["components"]["schemas"]["Problem"]["properties"]
-    assert members["reason"]["enum"] == names
-    cells = re.findall(r"^\| \d.*?\|.*?\|(.*)\|$", (SERVER / "docs/errors.md").read_text(), re.MULTILINE)
-    assert set(re.findall(r"`([a-z_]+)`", "".join(cells))) - {"at_index", *members} == set(names)
+    assert members["reason"]["enum"] == list(dict.fromkeys(reason for _, _, reason in rows))
+    assert set(members["code"]["enum"]) == {code for _, code, _ in rows}
+    lines = re.findall(r"^\| ([\d, ]+) \| `(\w+)` \|(.*?)\|", (SERVER / "docs/errors.md").read_text(), re.MULTILINE)
+    documented = {(int(status), code, reason) for statuses, code, reasons in lines
+                  for status in statuses.split(",") for reason in re.findall(r"`(\w+)`", reasons)}
+    only_http = {(408, "TIMEOUT", "timeout"), (501, "METHOD_NOT_ALLOWED", "method_not_allowed"),
+                 (501, "INVALID", "invalid_request")}
+    assert documented == {*rows, *only_http}
 
 
 def test_errors_with_one_code_have_different_reasons(cluster, name):

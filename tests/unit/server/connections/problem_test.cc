@@ -9,6 +9,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
+#include "server/base/reason_phrase.h"
 #include "server/connections/http/allowed_origins.h"
 #include "server/connections/http/http_problem.h"
 
@@ -24,17 +25,8 @@ Json json_of(const HttpProblem& problem) {
     return Json::parse(text);
 }
 
-TEST_CASE("problem: the service and the front ends audit and count an error alike") {
-    for (int number = 0; number <= static_cast<int>(Cause::internal); ++number) {
-        const auto cause = static_cast<Cause>(number);
-        CAPTURE(number);
-        CHECK(end_of(cause).status == status_of(cause));
-        CHECK(end_of(cause).kind == end_of_response(status_of(cause)).kind);
-    }
-}
-
 TEST_CASE("problem: members and headers") {
-    const std::string bytes = last_response_bytes(Problem{.cause = Cause::wrong_index,
+    const std::string bytes = last_response_bytes(Problem{.reason = Reason::condition_failed,
                                                           .detail = "Say \"why\"\n",
                                                           .outcome = Outcome::not_applied,
                                                           .retry_after_s = 1,
@@ -57,7 +49,7 @@ TEST_CASE("problem: members and headers") {
 }
 
 TEST_CASE("problem: what isn't known is left out") {
-    HttpResponse response = Problem{Cause::missing_for_guard, "x"};
+    HttpResponse response = Problem{Reason::missing_for_guard, "x"};
     response.render_problem();
     CHECK(response.status == 412);
     CHECK(response.headers().empty());
@@ -66,34 +58,33 @@ TEST_CASE("problem: what isn't known is left out") {
     CHECK(body["status"] == 412);
     CHECK(body.contains("reason"));
     CHECK(body.size() == 6);
-    CHECK(json_of(Problem{Cause::timeout, "x", Reason::none, Outcome::unknown})["outcome"] ==
-          "unknown");
+    CHECK(json_of(Problem{Reason::timeout, "x", Outcome::unknown})["outcome"] == "unknown");
 }
 
-TEST_CASE("problem: every cause has the status and the code of the table") {
-    const std::vector<std::tuple<Cause, int, std::string>> rows = {
-        {Cause::invalid, 400, "INVALID"},
-        {Cause::unauthorized, 401, "UNAUTHORIZED"},
-        {Cause::too_many_attempts, 429, "UNAUTHORIZED"},
-        {Cause::forbidden, 403, "FORBIDDEN"},
-        {Cause::not_found, 404, "NOT_FOUND"},
-        {Cause::too_old, 410, "NOT_FOUND"},
-        {Cause::wrong_index, 412, "CONFLICT"},
-        {Cause::missing_for_guard, 412, "NOT_FOUND"},
-        {Cause::already_exists, 412, "ALREADY_EXISTS"},
-        {Cause::conflict, 409, "CONFLICT"},
-        {Cause::too_large, 413, "TOO_LARGE"},
-        {Cause::unsupported_media_type, 415, "UNSUPPORTED_MEDIA_TYPE"},
-        {Cause::idempotency_mismatch, 422, "IDEMPOTENCY_MISMATCH"},
-        {Cause::overloaded, 503, "OVERLOADED"},
-        {Cause::unavailable, 503, "UNAVAILABLE"},
-        {Cause::timeout, 504, "TIMEOUT"},
-        {Cause::disk_full, 507, "DISK_FULL"},
-        {Cause::quota_exceeded, 507, "QUOTA_EXCEEDED"},
-        {Cause::internal, 500, "INTERNAL"},
+TEST_CASE("problem: the usual reasons have the status and the code of the table") {
+    const std::vector<std::tuple<Reason, int, std::string>> rows = {
+        {Reason::invalid_request, 400, "INVALID"},
+        {Reason::invalid_token, 401, "UNAUTHORIZED"},
+        {Reason::too_many_attempts, 429, "UNAUTHORIZED"},
+        {Reason::not_permitted, 403, "FORBIDDEN"},
+        {Reason::no_such_value, 404, "NOT_FOUND"},
+        {Reason::index_too_old, 410, "NOT_FOUND"},
+        {Reason::condition_failed, 412, "CONFLICT"},
+        {Reason::missing_for_guard, 412, "NOT_FOUND"},
+        {Reason::value_exists, 412, "ALREADY_EXISTS"},
+        {Reason::wrong_state, 409, "CONFLICT"},
+        {Reason::body_too_large, 413, "TOO_LARGE"},
+        {Reason::unsupported_media_type, 415, "UNSUPPORTED_MEDIA_TYPE"},
+        {Reason::idempotency_key_reused, 422, "IDEMPOTENCY_MISMATCH"},
+        {Reason::overloaded, 503, "OVERLOADED"},
+        {Reason::not_ready, 503, "UNAVAILABLE"},
+        {Reason::timeout, 504, "TIMEOUT"},
+        {Reason::disk_full, 507, "DISK_FULL"},
+        {Reason::store_full, 507, "QUOTA_EXCEEDED"},
+        {Reason::internal_error, 500, "INTERNAL"},
     };
-    for (const auto& [cause, status, code] : rows) {
-        const Json body = json_of(Problem{cause, "x"});
+    for (const auto& [reason, status, code] : rows) {
+        const Json body = json_of(Problem{reason, "x"});
         CHECK(body["status"] == status);
         CHECK(body["code"] == code);
         CHECK(reason_phrase(status).find("nknown") == std::string::npos);

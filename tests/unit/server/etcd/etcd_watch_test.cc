@@ -414,7 +414,7 @@ TEST_CASE("etcd watch: a response whose events are dropped halfway goes on from 
         bench.write(txn_of({put_op("a", std::string(900'000, 'x'))}));
         CHECK(bench.lines().empty());
         REQUIRE(bench.stream->end());
-        CHECK(bench.stream->end()->code == etcd::GrpcCode::unavailable);
+        CHECK(bench.stream->end()->code == GrpcCode::unavailable);
     }
     CHECK(bench.statistics().overflowed.value() > 0);
 }
@@ -512,7 +512,7 @@ TEST_CASE("etcd watch: ids are counted or chosen, and a refused or canceled watc
     CHECK(bench.lines().empty());
     bench.stream->take_request("\xff");
     REQUIRE(bench.stream->end());
-    CHECK(bench.stream->end()->code != etcd::GrpcCode::ok);
+    CHECK(bench.stream->end()->code != GrpcCode::ok);
 }
 
 TEST_CASE("etcd watch: a long history of other keys needs only one part") {

@@ -123,7 +123,7 @@ TEST_CASE("service: stop ends calls in progress, and a write has an unknown outc
     CHECK(bench.node.listener == nullptr);
     PlayedNode::answer_set(bench.node.requests[0]);  // too late
     CHECK(bench.wait_for_problem(put).outcome == Outcome::unknown);
-    CHECK(bench.wait_for_problem(poll).cause == Cause::unavailable);
+    CHECK(bench.wait_for_problem(poll).code() == Code::unavailable);
     CHECK(bench.wait_for_problem(poll).outcome == Outcome::none);
     REQUIRE(bench.audit.lines().size() == 1);
     CHECK(bench.audit.lines()[0].at("name") == "a");
