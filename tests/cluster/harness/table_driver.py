@@ -1,5 +1,4 @@
 """The Python client's part in test_client_table.py."""
-import asyncio
 import concurrent.futures
 import json
 import os
@@ -98,18 +97,6 @@ def hold(name, file):
                 time.sleep(0.01)
     except cairn_client.LockLostError:
         print("lost")
-
-
-def abandon(name, file):
-    async def request():
-        task = asyncio.create_task(asyncio.to_thread(cairn.lock(name, ttl="1h", wait="1h").acquire))
-        while not os.path.exists(file):
-            await asyncio.sleep(0.01)
-        task.cancel()
-        print("cancelled")
-
-    asyncio.run(request())
-    signal.pause()
 
 
 def events(name, cursor, cluster="0"):

@@ -409,7 +409,7 @@ def lock_whose_index_a_new_cluster_gave_away(scene):
     assert client.get("job").json["value"] == "other"
 
 
-@row(but=["command_line"])  # a signal ends it, so nothing can renew its lock
+@row(but=["command_line", "python"])  # neither has a way to cancel a call from elsewhere
 def request_that_ends_while_the_lock_is_taken(scene):
     def end_the_request(request):
         scene.forward(request)
@@ -422,7 +422,7 @@ def request_that_ends_while_the_lock_is_taken(scene):
     eventually(lambda: program.lines == ["cancelled"] and scene.node.client().get("job").status == 404)
 
 
-@row(but=["command_line"])
+@row(but=["command_line", "python"])
 def request_that_ends_during_a_short_outage(scene):
     def stop_the_node(request):
         if not file.exists():

@@ -12,7 +12,7 @@ from unittest import mock
 from urllib.parse import parse_qs, urlsplit
 
 import cluster as harness
-from python_programs import cairn_client, connect, eventually, failure, output_of, program, raises, urls
+from python_programs import cairn_client, connect, eventually, failure, needs_module, output_of, program, raises, urls
 from stand_in import Request, StandIn
 
 
@@ -177,18 +177,20 @@ def check_nothing_is_left(node: harness.Node, name: str) -> None:
 
 def test_a_cancelled_task_leaves_the_queue(cluster: harness.Cluster, name: str) -> None:
     async def main() -> None:
-        task = asyncio.create_task(cairn.lock(name, ttl="1h", wait=None).__aenter__())
-        await asyncio.to_thread(eventually, lambda: waiting(leader, name) == 1)
-        task.cancel()
-        with raises(asyncio.CancelledError):
-            await task
+        options = {"token": "", "store": harness.store or "", "timeout": 10 * harness.slowness}
+        async with cairn_client.connect_async(urls(cluster.followers()), **options) as cairn:
+            task = asyncio.create_task(cairn.lock(name, ttl="1h", wait=None).acquire())
+            await asyncio.to_thread(eventually, lambda: waiting(leader, name) == 1)
+            task.cancel()
+            with raises(asyncio.CancelledError):
+                await task
 
+    needs_module("aiohttp")
     leader = cluster.leader()
     first = leader.client().put(name, "test").json["index"]
-    with connect(cluster.followers()) as cairn:
-        asyncio.run(main())
-        assert leader.applied() == first
-        check_nothing_is_left(leader, name)
+    asyncio.run(main())
+    assert leader.applied() == first
+    check_nothing_is_left(leader, name)
 
 
 def test_closing_the_client_leaves_the_queue(cluster: harness.Cluster, name: str) -> None:
@@ -231,6 +233,23 @@ def test_a_waiter_that_gives_up_as_it_wins_releases_the_lock(cluster: harness.Cl
         with mock.patch("cairn_client._tenure._CLEANUP_SECONDS", 30):
             assert failure(cairn.lock(name, ttl="1h", wait=None).acquire).code == "CLOSED"
         assert proxy.creates[1:] == [(proxy.creates[0][0], "1ms")] and leader.client().get(name).status == 404
+
+
+def test_only_its_holder_takes_a_lost_lock_again(cluster: harness.Cluster, name: str) -> None:
+    with connect(cluster.nodes) as cairn, connect(cluster.nodes) as other:
+        lock = cairn.lock(name, ttl=3)
+        for _ in range(2):
+            lock.acquire()
+            other.delete(name)
+            lock.wait_lost()
+        assert isinstance(harness.in_background(lambda: failure(lock.acquire))(), cairn_client.ConflictError)
+        with raises(cairn_client.LockLostError):
+            lock.release()
+        lock.acquire()
+        other.delete(name)
+        harness.in_background(lock.wait_lost)()  # a worker that has been given the lock, and will release it
+        with raises(cairn_client.ConflictError):
+            lock.acquire()
 
 
 def test_a_node_that_wakes_takes_no_lock_for_a_waiter_that_left(make_cluster: Callable[..., harness.Cluster]) -> None:

@@ -78,11 +78,11 @@ class AsyncLock(LockTurns):
 
     def is_valid(self) -> bool:
         """Reads the clock and never waits. It becomes false before the lock can expire, until the next acquire()."""
-        return self._is_valid(current_task)
+        return self._is_valid(current_task())
 
     async def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Sleeps until the lock is no longer valid, and returns True. Returns False after the timeout."""
-        return await self._wait_lost(timeout, current_task)
+        return await self._wait_lost(timeout, current_task())
 
     async def __aenter__(self) -> "AsyncLock":
         await self._acquire(self._new_claim())

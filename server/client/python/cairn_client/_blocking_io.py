@@ -43,7 +43,7 @@ class ThreadSignal:
         self.event.clear()
 
     async def wait_at_most(self, seconds: float) -> None:
-        self.event.wait(min(seconds, 0.1))  # the caller also has to notice that it was abandoned
+        self.event.wait(min(seconds, 0.1))  # `seconds` can be infinite, which Event rejects
 
 
 class BlockingIo:

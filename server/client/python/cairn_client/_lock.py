@@ -1,26 +1,27 @@
 """The locks of the blocking client."""
 import functools
 import inspect
-import sys
+import threading
 from collections.abc import Callable
 from typing import ParamSpec
 
 from ._arguments import Duration
-from ._deprecated_async import Awaiter, LockInTasks
-from ._io import Result, run
-from ._lock_turns import is_exiting
+from ._io import Result, current_task, run
+from ._lock_turns import LockTurns, is_exiting
 
 _Parameters = ParamSpec("_Parameters")
 
 
-class Lock(LockInTasks):
+def _caller() -> object:
+    return current_task() or threading.current_thread()
+
+
+class Lock(LockTurns):
     """A reusable lock for `with`, a decorator, or acquire() and release(). `index` is its fencing token."""
 
     def acquire(self) -> bool:
         """Returns True, or raises ConflictError after `wait`. A holder that has seen its loss needs no release() first."""
-        awaiter = Awaiter(sys._getframe().f_back)
-        run(self._acquire(self._new_claim(awaiter.owner(), awaiter.is_cancelled)))
-        awaiter.watch_delivery()
+        run(self._acquire(self._new_claim(_caller())))
         return True
 
     def release(self) -> None:
@@ -29,13 +30,11 @@ class Lock(LockInTasks):
 
     def is_valid(self) -> bool:
         """Reads the clock and never waits. It becomes false before the lock can expire, until the next acquire()."""
-        caller = sys._getframe().f_back
-        return self._is_valid(lambda: Awaiter(caller).owner())
+        return self._is_valid(_caller())
 
     def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Sleeps until the lock is no longer valid, and returns True. Returns False after the timeout."""
-        caller = sys._getframe().f_back
-        return run(self._wait_lost(timeout, lambda: Awaiter(caller).owner()))
+        return run(self._wait_lost(timeout, _caller()))
 
     def __enter__(self) -> "Lock":
         run(self._acquire(self._new_claim()))

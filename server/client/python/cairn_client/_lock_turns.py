@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from ._arguments import Duration, seconds_of
 from ._clock import monotonic
 from ._errors import ConflictError
-from ._io import Cancelled, Io, Signal
+from ._io import Io, Signal
 from ._tenure import Tenure
 
 
@@ -16,7 +16,6 @@ class Claim:
     """One caller's place among those that share a lock object."""
     tenure: Tenure
     owner: object  # the thread or task that called acquire(); None for a block
-    is_abandoned: Cancelled
     is_first: Signal
     is_loss_seen: bool = False
     endings: list[None] = field(default_factory=lambda: [None])  # only one thread can pop this
@@ -34,26 +33,26 @@ class LockTurns:
         self._held: Claim | None = None
         self._queues: dict[int, list[Claim]] = {}  # by process; the first claim has its turn
 
-    def _new_claim(self, owner: object = None, is_abandoned: Cancelled = lambda: False) -> Claim:
-        return Claim(self._new_tenure(), owner, is_abandoned, self._io.new_signal())
+    def _new_claim(self, owner: object = None) -> Claim:
+        return Claim(self._new_tenure(), owner, self._io.new_signal())
 
     def _required_claim(self) -> Claim:
         if (held := self._held) is None:
             raise RuntimeError(f"the lock {self.name!r} isn't held; call acquire() first")
         return held
 
-    def _is_valid(self, find_caller: Callable[[], object]) -> bool:
+    def _is_valid(self, caller: object) -> bool:
         if (held := self._held) is None or held.tenure.is_valid():
             return held is not None
-        held.is_loss_seen |= held.owner is not None and find_caller() is held.owner
+        held.is_loss_seen |= held.owner is not None and caller is held.owner
         return False
 
-    async def _wait_lost(self, timeout: Duration | None, find_caller: Callable[[], object]) -> bool:
+    async def _wait_lost(self, timeout: Duration | None, caller: object) -> bool:
         seconds = math.inf if timeout is None else seconds_of("timeout", timeout, 0)
         if (held := self._held) is None:
             return True
         is_lost = await held.tenure.wait_lost(seconds)
-        held.is_loss_seen |= is_lost and held.owner is not None and find_caller() is held.owner
+        held.is_loss_seen |= is_lost and held.owner is not None and caller is held.owner
         return is_lost
 
     async def _acquire(self, claim: Claim) -> None:
@@ -64,16 +63,14 @@ class LockTurns:
         try:
             queue.append(claim)
             while queue[0] is not claim:
-                if monotonic() >= deadline or claim.is_abandoned():
+                if monotonic() >= deadline:
                     raise ConflictError(f"{self.name!r} is locked here.", 412, "ALREADY_EXISTS", outcome="not_applied")
                 await claim.is_first.wait_at_most(deadline - monotonic())
-            await claim.tenure.begin(deadline, claim.is_abandoned, lambda: self._end(claim))
+            await claim.tenure.begin(deadline)
         except BaseException:
             self._leave_queue(claim)
             raise
         self.index, self._held = claim.tenure.index, claim
-        if claim.is_abandoned():
-            await self._end(claim)
 
     async def _end(self, claim: Claim, exits: bool = True) -> None:
         """Only the first call for a claim has an effect."""

@@ -1,22 +1,19 @@
 """The streams of the blocking client."""
-import sys
 from collections.abc import Callable, Iterator
 
 from ._arguments import check_callback
-from ._deprecated_async import StreamInTasks
 from ._io import run
 from ._stream_reader import StreamReader
 from ._values import Change
 
 
-class Stream(StreamInTasks, Iterator[Change]):
+class Stream(Iterator[Change]):
     """The iterator of watch() and events(). One thread reads it, and any thread may close it."""
 
     def __init__(self, reader: StreamReader, on_synced: Callable[[], object] | None) -> None:
         check_callback("on_synced", on_synced)
         self._reader, self._on_synced = reader, on_synced
-        if not self._connects_in_thread(sys._getframe(1).f_back):
-            run(reader.receive())
+        run(reader.receive())
 
     def _take(self) -> Change | None:
         while self._reader.pending and not self._reader.is_closed():
@@ -27,8 +24,6 @@ class Stream(StreamInTasks, Iterator[Change]):
         return None
 
     def __next__(self) -> Change:
-        self._finish_reading()
-        self._reader.ending.is_unwanted = False
         while not self._reader.is_closed():
             if change := self._take():
                 return change

@@ -94,10 +94,9 @@ class _Ending:
     """The connection refers to this, and not to its reader, so that leaving a `for` loop frees both."""
     nodes: Nodes
     is_closed: bool = False
-    is_unwanted: bool = False  # for the present read only
 
     def must_stop(self) -> bool:
-        return self.is_closed or self.is_unwanted or self.nodes.is_closed
+        return self.is_closed or self.nodes.is_closed
 
 
 class StreamReader:

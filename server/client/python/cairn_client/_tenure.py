@@ -8,7 +8,7 @@ from collections.abc import Callable
 from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of, with_query
 from ._clock import monotonic, stopwatch
 from ._errors import CairnError, ConflictError, LockLostError, UnavailableError, log
-from ._io import Cancelled, Work
+from ._io import Cancelled
 from ._nodes import Nodes, new_key
 from ._stream_reader import stream_path, subscribe
 from ._values import decode, value_of
@@ -40,7 +40,6 @@ class Tenure:
         self._is_undecided = False  # a request may have taken the lock
         self._failure: Exception | None = None
         self._held, self._is_deleted_by_client = held, False
-        self._is_abandoned: Cancelled = lambda: False
         self._stop_renewing: Callable[[], object] = lambda: None
 
     def is_valid(self) -> bool:
@@ -48,18 +47,16 @@ class Tenure:
             self._has_ended = True
         return not self._has_ended
 
-    async def begin(self, deadline: float, is_abandoned: Cancelled, on_abandoned: Callable[[], Work[None]]) -> None:
-        """If the caller gives up, this raises an error. If that shows later, the renewing thread calls `on_abandoned`."""
-        self._is_abandoned = is_abandoned
+    async def begin(self, deadline: float) -> None:
         try:
             await self._acquire(deadline)
             self._held.add(self)
             waited = stopwatch()
-            self._stop_renewing = self._nodes.io.spawn("cairn-lock", lambda: self._keep(waited, on_abandoned))
+            self._stop_renewing = self._nodes.io.spawn("cairn-lock", lambda: self._keep(waited))
         except BaseException as error:
             # Ctrl-C and an exit end the program. A cancelled task doesn't.
             is_cancelled = not isinstance(error, (Exception, KeyboardInterrupt, SystemExit))
-            await self._nodes.io.finish(self._release(_CLEANUP_SECONDS, retries_later=is_abandoned() or is_cancelled))
+            await self._nodes.io.finish(self._release(_CLEANUP_SECONDS, retries_later=is_cancelled))
             raise
 
     async def wait_lost(self, seconds: float) -> bool:
@@ -86,7 +83,7 @@ class Tenure:
         self._is_deleted_by_client |= deleted_index == self.index
 
     def _must_stop(self) -> bool:
-        return self._nodes.is_closed or self._is_abandoned()
+        return self._nodes.is_closed
 
     async def _acquire(self, deadline: float) -> None:
         has_waited = False
@@ -171,11 +168,9 @@ class Tenure:
         await self._check_holder(seconds)
         return age
 
-    async def _keep(self, waited: Callable[[], float], on_abandoned: Callable[[], Work[None]]) -> None:
+    async def _keep(self, waited: Callable[[], float]) -> None:
         interval_seconds = self._ttl_seconds / 4
         while not await self.wait_lost(min(interval_seconds / 6, 1)):  # short waits, because they don't count sleep
-            if self._is_abandoned():
-                break
             # After a jump of the wall clock, a renewal shows whether the clock was corrected or the machine was paused.
             if max(self._age(), waited()) < interval_seconds:
                 continue
@@ -188,8 +183,6 @@ class Tenure:
                 if isinstance(error, CairnError) and _is_lost(error):
                     self._has_ended = True
         self._held.discard(self)
-        if self._is_abandoned():
-            await on_abandoned()
 
     async def _release(self, seconds: float, retries_later: bool = False) -> bool:
         """Returns False if the lock was gone. It also works after the client was closed."""
