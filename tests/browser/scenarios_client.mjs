@@ -537,18 +537,17 @@ scenario("unit: durations", async () => {
   }
 });
 
-scenario("client: an error has the node's reason; that of an older node comes from its text", async () => {
+scenario("client: an error has the node's reason", async () => {
   let problem;
   const server = createServer((_request, response) => response.writeHead(400).end(JSON.stringify(problem)));
   await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
   const cairn = connect([`http://127.0.0.1:${server.address().port}`]);
-  const detail = 'The body has an unknown member "keep_expiry".';
   const reasons = [];
-  for (problem of [{ reason: "unknown_member", detail: "Any text." }, { detail }, { reason: "newer", detail }, { detail: "No." }]) {
+  for (problem of [{ reason: "unknown_member", detail: "Any text." }, { reason: "newer" }, { detail: "No." }]) {
     reasons.push(await cairn.set("k", "v").catch((error) => error.reason ?? "none"));
   }
   server.close();
-  same(reasons, ["unknown_member", "unknown_member", "newer", "none"], "reasons");
+  same(reasons, ["unknown_member", "newer", "none"], "reasons");
 });
 
 scenario("client: a slow watch skips values, keeps transactions whole and notices a lost node", async () => {

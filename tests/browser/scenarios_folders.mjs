@@ -212,7 +212,7 @@ longScenario("folders: a large one is exported at one moment, and deleted delibe
   await cairn.set("elsewhere", "x", { lease: "app/n7" });
   const { page, close } = await open(browser, cluster, "#/values?prefix=app/", { bypassCSP: true });
   await page.locator(".folder-facts", { hasText: "25,002 values" }).waitFor();
-  await page.route(/at_index=/, (route) => cairn.set("app/n9999", "later").then(() => route.continue()), { times: 1 });
+  await page.route(/[?&]at=/, (route) => cairn.set("app/n9999", "later").then(() => route.continue()), { times: 1 });
   await act(page, "Export folder…");
   const saved = await exported(page);
   same([saved.split("\n").length - 1, saved.includes("later")], [25_002, false], "the file");

@@ -117,30 +117,6 @@ scenario("client locks: a lock that was won after a wait longer than its TTL is 
   assert.equal(await locked, true);
 });
 
-const old_refusals = [{ reason: "unknown_parameter" }, { detail: 'The query parameter "wait" is not supported here.' }];
-
-scenario("client locks: on an older node, a waiter watches and tries again, until the node is upgraded", async () => {
-  const { base } = await startCluster(1);
-  const admin = connect(base);
-  for (const refusal of old_refusals) {
-    await admin.set("job", "another");
-    let [is_old, losses] = [true, 1];
-    const { cairn, sent } = recording(base, async (url, init) => {
-      if (url.includes("wait=")) return is_old ? Response.json(refusal, { status: 400 }) : fetch(url, init);
-      const response = await fetch(url, init);
-      if (losses-- > 0) throw new Error("lost");
-      return response;
-    });
-    const locked = cairn.lock("job", nothing, { wait: "5m" });
-    await until("the plain create was repeated", () => sent.length === 3);
-    is_old = false;
-    await admin.delete("job");
-    await locked;
-    assert.deepEqual(sent.slice(0, 3).map(({ wait, key }) => [wait !== null, key]), [true, false, false].map((waits) => [waits, sent[0].key]));
-    assert.ok(sent.length <= 4, JSON.stringify(sent));
-  }
-});
-
 scenario("client locks: uncontended locks need no timer", async () => {
   const { base } = await startCluster(1);
   const source = `
@@ -311,19 +287,18 @@ scenario("client locks: a page keeps its position in the queue between other cli
   assert.deepEqual(holders, ["last", "web", "first", "another"]);
 });
 
-scenario("client locks: a page takes its key from a frozen node to the next, which is older", async (browser) => {
+scenario("client locks: a page takes its key from a frozen node to the next", async (browser) => {
   const { base, bases, ids, admin } = await clusterWithHolder(3);
   const { leader } = await clusterOf(base);
   const node = ids.find((id) => id !== leader);
   const { page } = await openPage(browser, `${bases[leader]}/livez`, Object.values(bases));
   await page.evaluate(async (endpoints) => {
     window.commands = [];
-    // The second node gets a member that it doesn't know, as `wait` is for an older one.
     const openSocket = (url, protocols) => {
       const socket = new WebSocket(url, protocols);
       socket.send = (text) => {
-        if (text.includes("operations")) window.commands.push(JSON.parse(text));
-        WebSocket.prototype.send.call(socket, url.includes(`${location.host}/`) ? text.replace('"wait"', '"unknown"') : text);
+        if (text.includes("operations")) window.commands.push({ ...JSON.parse(text), is_second: url.includes(`${location.host}/`) });
+        WebSocket.prototype.send.call(socket, text);
       };
       return socket;
     };
@@ -333,7 +308,7 @@ scenario("client locks: a page takes its key from a frozen node to the next, whi
   await untilWaiting(admin, 1);
   await ask({ do: "pause", node });
   try {
-    await page.waitForFunction(() => window.commands.some(({ wait }) => !wait));
+    await page.waitForFunction(() => window.commands.some(({ is_second }) => is_second));
     assert.equal(await page.evaluate(() => new Set(window.commands.map(({ idempotency_key }) => idempotency_key)).size), 1);
     await connect(bases[leader]).delete("job");
     assert.equal(await page.evaluate(() => window.locked), "held");

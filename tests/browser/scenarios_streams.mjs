@@ -68,23 +68,13 @@ async function leavesSilentNode() {
   same(asked.at(-1).query, { cursor: "1", heartbeat: "1s", cluster: "0" }, "the second request");
 }
 
-async function waitsForOlderNode() {
-  const older = (signal, query) => {
-    if (query.heartbeat || query.cluster) return refuse(400);
-    return stream(signal, value("k", "1", 1), 4500, value("k", "2", 2), null);
-  };
-  const { cairn, asked } = clientOf({ a: older, b: (signal) => stream(signal, value("k", "3", 3)) });
-  same(await take(3, cairn.watch("k")), ["k=1", "k=2", "k=3"], "updates");
-  same(asked.map(({ node, query }) => [node, query.heartbeat ?? ""]), [["a", "1s"], ["a", ""], ["b", "1s"]], "requests");
-}
-
 async function getsSlowMessage() {
   const { cairn } = clientOf({ a: (signal) => stream(signal, { type: "progress", cursor: "0" }, 3500, value("k", "large", 1)) });
   same(await take(1, cairn.watch("k")), ["k=large"], "updates");
 }
 
-scenario("client streams: a silent node is left, unless it is older or the network is slow", async () => {
-  await Promise.all([leavesSilentNode(), waitsForOlderNode(), getsSlowMessage()]);
+scenario("client streams: a silent node is left, unless the network is slow", async () => {
+  await Promise.all([leavesSilentNode(), getsSlowMessage()]);
 });
 
 scenario("client streams: after a new cluster's gap, changed and vanished values arrive", async () => {

@@ -1,4 +1,4 @@
-"""The Python client's locks wait in the node's queue, or watch the name if the node has no queue."""
+"""The Python client's locks wait in the node's queue."""
 import asyncio
 import contextlib
 import http.client
@@ -263,33 +263,6 @@ def test_a_node_that_wakes_takes_no_lock_for_a_waiter_that_left(make_cluster: Ca
         frozen.resume()
         cluster.wait_caught_up()
         start_worker([frozen], "job", wait=5 * harness.slowness)()
-
-
-def test_a_node_without_a_queue_and_then_one_with_it(cluster: harness.Cluster, name: str) -> None:
-    def act_old(request: Request) -> bool:
-        if "/watch/" in request.path:
-            is_upgraded.wait(60)
-            request.stream({"type": "synced"})
-        elif wait_of(request) and not is_upgraded.is_set():
-            request.reject_parameter("wait")
-        elif len(proxy.creates) == 2:
-            forward(request, leader)  # the response to the first plain create is lost
-        else:
-            return False
-        return True
-
-    leader, is_upgraded = cluster.leader(), threading.Event()
-    leader.client().put(name, "test")
-    with Proxy(leader, act_old) as proxy:
-        finish = start_worker(proxy.url, name)
-        eventually(lambda: any("/watch/" in target for target in proxy.asked))
-        is_upgraded.set()
-        eventually(lambda: len(proxy.creates) >= 4)
-        leader.client().delete(name)
-        finish()
-    keys, waits = zip(*proxy.creates[:4])
-    assert [wait is not None for wait in waits] == [True, False, False, True], proxy.creates
-    assert keys[0] == keys[1] == keys[2] != keys[3], "nodes replay the refusal of a plain create"
 
 
 @harness.with_old_release

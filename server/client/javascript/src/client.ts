@@ -270,9 +270,7 @@ export class BaseClient {
     let after: string | undefined;
     let index: number | undefined;
     do {
-      // Older nodes know only `at_index`.
-      const moment = at === undefined ? { at_index: index } : { at: momentText(index ?? at) };
-      const path = withQuery("/v1/values", { ...query, consistency, after, ...moment });
+      const path = withQuery("/v1/values", { ...query, consistency, after, at: momentText(index ?? at) });
       const page = (await this.nodes.ask({ method: "GET", path }, "harmless", options)) as {
         values: Wire[];
         next?: string;

@@ -9,7 +9,7 @@ export class CairnError extends Error {
   readonly status: number;
   /** Such as NOT_FOUND or CONFLICT; see "Errors" in the HTTP API. */
   readonly code: string;
-  /** Finer than `code`, such as `value_too_large`. Missing if no node responded, and for most errors of older nodes. */
+  /** Finer than `code`, such as `value_too_large`. Missing if no node responded. */
   readonly reason: string | undefined;
   /** A write's effect. `not_applied`: nothing changed. `unknown`: it may have been applied, even with the code OVERLOADED. */
   readonly outcome: "not_applied" | "unknown" | undefined;
@@ -87,21 +87,6 @@ interface Problem {
   conflicts?: (Conflict & { source_base64?: string })[];
 }
 
-/** Older nodes send no reason. These parts of their texts identify the errors that callers decide by. */
-const old_texts: readonly (readonly [reason: string, words: string])[] = [
-  ["value_too_large", "The value is too large"],
-  ["body_too_large", "The body is too large"],
-  ["cluster_too_old", "not available yet"],
-  ["unknown_parameter", "is not supported here"],
-  ["unknown_member", "has an unknown member"],
-];
-
-function reasonOf({ reason, detail }: Problem, status: number): string | undefined {
-  // Other errors quote names, which can contain any words.
-  const may_match = typeof detail === "string" && [400, 413, 503].includes(status);
-  return reason ?? old_texts.find(([, words]) => may_match && detail.includes(words))?.[0];
-}
-
 /** Advice for a response that a wrong address has caused. */
 function addressHint({ status, url, redirected }: Response, { reason }: Problem): string {
   if (reason === "no_such_path" && /\/v1\/v1\//.test(url)) return " (remove /v1 from the address in connect())";
@@ -121,7 +106,7 @@ export async function errorOf(response: Response): Promise<CairnError> {
   return new CairnError((problem.detail || problem.title || `HTTP status ${status}`) + addressHint(response, problem), {
     status,
     code: problem.code ?? "INTERNAL",
-    reason: reasonOf(problem, status),
+    reason: problem.reason,
     outcome: problem.outcome,
     currentIndex: problem.current_index,
     retryAfter: Number(response.headers.get("Retry-After")) || undefined,
@@ -148,8 +133,8 @@ export function isMissing(error: unknown): boolean {
 }
 
 /** A proxy's error page and an unknown path or store have the same status, but say nothing about the value. */
-export function isMissingValue({ status, code, reason = "no_such_value" }: Partial<ErrorDetails>): boolean {
-  return status === 404 && code === "NOT_FOUND" && reason === "no_such_value";
+export function isMissingValue({ status, reason }: Partial<ErrorDetails>): boolean {
+  return status === 404 && reason === "no_such_value";
 }
 
 /** 0: no node responded. */

@@ -6,7 +6,7 @@ import { FolderValues } from "./folder_values.js";
 import type { CallOptions, Nodes } from "./nodes.js";
 import { call_rules } from "./options.js";
 import { follow } from "./stream.js";
-import { heartbeat_ms, silence_ms_max } from "./transport.js";
+import { heartbeat_ms } from "./transport.js";
 import { moreTelling, unreachable } from "./unreachable.js";
 import type { Bytes } from "./values.js";
 
@@ -169,11 +169,9 @@ export class FollowedFolder implements Folder {
 
   /** Throws a refusal. Returns if the folder has to be downloaded again. */
   private async read(): Promise<void> {
-    let fresh_ms: number | undefined;
     const onConnection = (failure: unknown) => {
       if (hasStatus(failure, 401)) throw failure;
       if (failure !== null) return this.recordFailure(failure);
-      fresh_ms = undefined;
       this.must_reload = false;
       this.content.restart();
     };
@@ -190,10 +188,8 @@ export class FollowedFolder implements Folder {
       for await (const message of follow(this.nodes, "watch", this.prefix, options)) {
         tick();
         if (was_blocked || this.has_ended) return;
-        // Nodes that begin otherwise are too old to send a heartbeat each second.
-        fresh_ms ??= message.type === "progress" || message.type === "gap" ? current_ms_max : silence_ms_max;
         if (message.type === "gap") this.isFresh = () => false;
-        if (this.content.take(message)) this.confirm(fresh_ms);
+        if (this.content.take(message)) this.confirm();
         if (this.must_reload) return;
       }
     } finally {
@@ -201,9 +197,9 @@ export class FollowedFolder implements Folder {
     }
   }
 
-  private confirm(fresh_ms: number): void {
+  private confirm(): void {
     const age = stopwatch();
-    this.isFresh = () => age() < fresh_ms;
+    this.isFresh = () => age() < current_ms_max;
     this.is_loaded = true;
     this.connection_error = null;
     this.wakeReporter();

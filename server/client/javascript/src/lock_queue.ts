@@ -83,12 +83,7 @@ export class Waiter {
       this.socket = undefined;
       this.is_plain = true;
     }
-    let reply = this.is_plain ? undefined : await this.sendWaiting(usual, send);
-    // An older node doesn't know `wait`.
-    if (!reply || reply.status === 400) {
-      this.is_plain = true;
-      reply = await send(this.withKey(usual));
-    }
+    const reply = await (this.is_plain ? send(this.withKey(usual)) : this.sendWaiting(usual, send));
     const { error, was_not_sent } = reply;
     this.is_undecided = !error || judge(error.status, was_not_sent ? "not_applied" : error.outcome, "keyed", this.is_undecided, error).unknown;
     if (reply.status === 412) {

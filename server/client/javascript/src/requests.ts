@@ -56,7 +56,7 @@ function fitsPath(name: string, is_prefix: boolean): boolean {
   );
 }
 
-/** `route` ends with a slash. The name is in the path if it can be, because older nodes know only that. */
+/** `route` ends with a slash. The name is in the path if it fits there, and otherwise in the query. */
 export function namePath(route: string, name: string, is_prefix = false): string {
   return `${route}${fitsPath(name, is_prefix) ? "" : "?name="}${percentEncode(name)}`;
 }
@@ -70,8 +70,8 @@ export function withQuery(path: string, parameters: Record<string, string | numb
 }
 
 /**
- * `path` for that store. Unlike the header, the parameter works for WebSockets, and a node that is too old for stores
- * rejects it. The routes that manage stores get none, so that a client can create its own store.
+ * `path` for that store. Unlike the header, the parameter works for WebSockets.
+ * The routes that manage stores get none, so that a client can create its own store.
  */
 export function inStore(path: string, store: string | undefined): string {
   return path.startsWith("/v1/stores") ? path : withQuery(path, { store });
@@ -90,14 +90,12 @@ export function getRequest(name: string, consistency?: Consistency, at?: string)
   return { method: "GET", path: withQuery(namePath("/v1/values/", name), { consistency, at }) };
 }
 
-/** Older nodes reject `keep_expiry`, also when it is false. */
 function expiryMembers({ ttl, lease, keepExpiry }: SetOptions): object {
   return { ttl, lease, keep_expiry: keepExpiry || undefined };
 }
 
 export function setRequest(name: string, value: Bytes, options: SetOptions & Commented = {}): Request {
   const { index, create, comment } = options;
-  // Older nodes reject `comment`, also when it is empty.
   const body = { ...encodeValue(value), ...expiryMembers(options), comment: comment || undefined };
   const request = jsonRequest("PUT", namePath("/v1/values/", name), body);
   if (create) request.headers = { ...request.headers, "If-None-Match": "*" };

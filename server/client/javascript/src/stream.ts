@@ -3,8 +3,10 @@ import { parseJson } from "./names.js";
 import { attemptTime, type Nodes } from "./nodes.js";
 import { endedByNode, openStream, type OpenStream, type StreamOptions } from "./opening.js";
 import type { StreamKind, StreamMessage } from "./requests.js";
-import { heartbeat_ms, silence_ms_max } from "./transport.js";
+import { heartbeat_ms } from "./transport.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry } from "./values.js";
+
+const silence_ms_max = 20_000;
 
 /**
  * How long a node may be silent: three heartbeats. On a slow network, one large message can take longer, and a WebSocket
@@ -166,7 +168,7 @@ export interface Change extends Expiry {
   previous?: { value: Bytes | null; index: number };
   /** Pass it to events() to get everything after this change. */
   cursor: string;
-  /** Pass it with `cursor`, to get a gap if the cluster was recreated. Older nodes send none. */
+  /** Pass it with `cursor`, to get a gap if the cluster was recreated. */
   cluster?: string;
 }
 

@@ -1,6 +1,6 @@
 // One stream from one node, over a WebSocket or as lines of a response.
 import { Attempt, withToken } from "./attempt.js";
-import { errorOf, hasStatus } from "./error.js";
+import { errorOf } from "./error.js";
 import type { Nodes } from "./nodes.js";
 import { inStore, streamPath, withQuery, type StreamKind } from "./requests.js";
 import { isResumable, waiting_max, type WithTimeout } from "./socket.js";
@@ -10,7 +10,7 @@ import { limitedSource } from "./token_function.js";
 
 /** The stream to request from a node, and its timeouts. */
 export interface StreamRequest {
-  /** The parameters that nodes of every version know. The cursor is that of the last message that was read. */
+  /** The cursor is that of the last message that was read. */
   stream(): { kind: StreamKind; name: string; prefix: boolean; cursor?: string };
   /** Id of the cluster that gave out the cursor; "0": unknown. */
   cluster(): string;
@@ -18,13 +18,11 @@ export interface StreamRequest {
   open_ms: number;
   /** For a call of the token function. */
   token_ms: number;
-  /** Timeout for each later message, from a node that sends heartbeats. */
+  /** Timeout for each later message. */
   silence_ms(): number;
 }
 
 export const heartbeat_ms = 1000;
-/** Nodes that don't know `heartbeat` send something every 9 seconds. */
-export const silence_ms_max = 20_000;
 // The shortest that nodes accept. A turn ends with a message, so that even a quiet stream's cursor advances.
 const turn_heartbeat_ms = 250;
 
@@ -78,8 +76,6 @@ async function* readAhead(texts: AsyncGenerator<string>): AsyncGenerator<string>
 }
 
 class NodeStream {
-  /** The node rejects `heartbeat` and `cluster`. */
-  is_older = false;
   private has_ended = false;
   private last_token: string | undefined;
   private refused: { token: string | undefined } | undefined;
@@ -105,7 +101,7 @@ class NodeStream {
     const { attempt } = this;
     let has_message = false;
     const inTime: WithTimeout = (work) => attempt.unlessSilent(this.timeout(has_message), work);
-    const subscribe = { ...this.request.stream(), ...this.newerParameters(heartbeat_ms) };
+    const subscribe = { ...this.request.stream(), ...this.connectionParameters(heartbeat_ms) };
     for await (const text of sockets.get(await this.token())?.subscribe(subscribe, attempt, inTime) ?? []) {
       has_message = true;
       yield text;
@@ -144,7 +140,7 @@ class NodeStream {
     const inTime: WithTimeout = (work) => attempt.unlessSilent(this.timeout(has_message), work);
     const { kind, name, prefix, cursor } = this.request.stream();
     const path = inStore(streamPath(kind, name, prefix, cursor), this.nodes.options.store);
-    const url = withQuery(this.base + path, this.newerParameters(interval_ms));
+    const url = withQuery(this.base + path, this.connectionParameters(interval_ms));
     const init = { headers: { Accept: "application/x-ndjson" }, signal: attempt.signal };
     const response = await withToken(
       (refused) => this.token(refused),
@@ -165,25 +161,16 @@ class NodeStream {
   }
 
   private timeout(has_message: boolean): number {
-    if (!has_message) return this.request.open_ms;
-    return this.is_older ? silence_ms_max : this.request.silence_ms();
+    return has_message ? this.request.silence_ms() : this.request.open_ms;
   }
 
-  private newerParameters(interval_ms: number): Record<string, string> {
+  private connectionParameters(interval_ms: number): Record<string, string> {
     const heartbeat = interval_ms < 1000 ? `${interval_ms}ms` : `${interval_ms / 1000}s`;
-    return this.is_older ? {} : { heartbeat, cluster: this.request.cluster() };
+    return { heartbeat, cluster: this.request.cluster() };
   }
 }
 
 /** The messages of the node at `base`, until it ends the stream. The caller ends `attempt`, which ends the stream. */
-export async function* textsFrom(base: string, request: StreamRequest, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
-  const stream = new NodeStream(base, request, nodes, attempt);
-  try {
-    yield* stream.texts();
-  } catch (error) {
-    if (!hasStatus(error, 400)) throw error;
-    // Only this attempt remembers it, because the node may be upgraded before the next one.
-    stream.is_older = true;
-    yield* stream.texts();
-  }
+export function textsFrom(base: string, request: StreamRequest, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
+  return new NodeStream(base, request, nodes, attempt).texts();
 }

@@ -68,7 +68,7 @@ def bytes_of(what: str, given: Name) -> bytes:
 
 
 def name_path(route: str, name: Name, is_prefix: bool = False) -> str:
-    """Puts the name in the path if it fits there, because older nodes know only that form."""
+    """Puts the name in the path if it fits there, and otherwise in the query."""
     raw = bytes_of("name", name)
     whole = raw + b"x" if is_prefix and raw[-1:] != b"." else raw
     if not whole:
@@ -113,7 +113,6 @@ def flag_members(**flags: bool) -> Json:
 
 
 def comment_member(comment: str | None) -> Json:
-    """Leaves out an empty comment, because older nodes reject the member."""
     check_type("comment", comment, str, type(None))
     return {"comment": comment} if comment else {}
 

@@ -13,8 +13,6 @@ from ._plans import Indexes, copy_members, encode_indexes, plan_options, request
 from ._tenure import Tenure
 from ._values import Json, Plan, TransactionResult, Value, Written, decode_name, result_of, value_of
 
-_OLD_OPERATIONS_MAX = 128  # in a transaction before cluster version 25
-
 
 def _only_reads(path: str, body: Json | bytes | None) -> bool:
     """Whether a POST certainly writes nothing, so that it may be repeated."""
@@ -98,9 +96,8 @@ class Calls:
                   timeout: Duration | None = None) -> TransactionResult:
         """Applies all operations at one index, or raises ConflictError with `failed`."""
         encoded = [encode_operation(operation) for operation in operations]
-        body, held = {"operations": encoded} | comment_member(comment), self._held.copy()
-        if len(encoded) > _OLD_OPERATIONS_MAX:  # the result has no use for them, and they count toward its size limit
-            body["prev_values"] = False
+        # The result has no use for the replaced values, and they count toward its size limit.
+        body, held = {"operations": encoded, "prev_values": False} | comment_member(comment), self._held.copy()
         is_read = _only_reads("/v1/txn", body)
         response = await self._nodes.call("POST", "/v1/txn", timeout, body, {} if is_read else new_key(), is_read=is_read)
         deleted = {bytes_of("name", decode_name(operation["delete"])): operation["delete"].get("prev_index")

@@ -36,7 +36,7 @@ class LockLostError(CairnError):
 
 def is_missing(error: CairnError) -> bool:
     """An unknown store and a proxy's error page have the same status, but say nothing about the value."""
-    return error.status == 404 and error.code == "NOT_FOUND" and error.reason in (None, "no_such_value")
+    return error.status == 404 and error.reason == "no_such_value"
 
 
 def error_of(status: int, body: bytes) -> CairnError:

@@ -35,8 +35,7 @@ def _list_paths(prefix: bytes, at: str | None, **query: str | None) -> _Paths:
     base = with_query("/v1/values", prefix=prefix, limit="1000", **query)
     page = first = yield with_query(base, at=at)
     while after := decode(page, "next"):
-        moment = {"at" if at else "at_index": str(first.get("index", at))}  # older nodes know only at_index
-        page = yield with_query(base, after=after, **moment)
+        page = yield with_query(base, after=after, at=str(first.get("index", at)))
 
 
 def _history_paths(name: Name) -> _Paths:

@@ -158,7 +158,6 @@ class Nodes:
             raise ValueError(f"{ignored} has other credentials than the context of the parent command; "
                              "pass --context to that command, or pass your credentials to connect()")
         is_unsafe = raw and not is_read and "Idempotency-Key" not in fields
-        # Unlike the header, the parameter makes a node that is too old for stores reject the request.
         if is_api and not path.startswith("/v1/stores"):
             path = with_query(path, store=self.store)
         elif self.store and path.startswith("/ofrep/"):

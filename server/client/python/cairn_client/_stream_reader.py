@@ -54,7 +54,7 @@ class Subscription:
         self.lines.close()
 
 
-async def _open(nodes: Nodes, url: SplitResult, path: str, exchange: Exchange, silence_seconds: float) -> Subscription:
+async def _open(nodes: Nodes, url: SplitResult, path: str, exchange: Exchange) -> Subscription:
     headers = await nodes.authorization(exchange.deadline)
     try:
         lines = await nodes.io.open_stream(url, path, headers, exchange)
@@ -67,23 +67,16 @@ async def _open(nodes: Nodes, url: SplitResult, path: str, exchange: Exchange, s
             raise
     except BAD_EXCHANGE as failure:
         raise exchange.error_of(url, failure) from None
-    exchange.deadline, exchange.silence_seconds = math.inf, silence_seconds
+    exchange.deadline, exchange.silence_seconds = math.inf, 3  # three heartbeats
     return Subscription(nodes, url, lines, exchange, first)
 
 
 async def subscribe(nodes: Nodes, path: str, seconds: float, cancelled: Cancelled, cluster: str = "0") -> Subscription:
     """Connects to the first node that accepts the stream."""
-    path = with_query(path, store=nodes.store)
+    path = with_query(path, store=nodes.store, heartbeat="1s", cluster=cluster)
 
     async def attempt(url: SplitResult, deadline: float, _: Cancelled) -> Subscription:
-        try:
-            newer = with_query(path, heartbeat="1s", cluster=cluster)
-            return await _open(nodes, url, newer, Exchange(deadline, deadline, cancelled), 3)  # three heartbeats
-        except CairnError as error:
-            if error.status != 400:
-                raise
-        # Older nodes know neither parameter.
-        return await _open(nodes, url, path, Exchange(deadline, deadline, cancelled), 20)
+        return await _open(nodes, url, path, Exchange(deadline, deadline, cancelled))
 
     subscription: Subscription = await nodes.retry(attempt, seconds, cancelled)
     return subscription

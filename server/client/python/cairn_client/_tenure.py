@@ -10,8 +10,7 @@ from ._clock import monotonic, stopwatch
 from ._errors import CairnError, ConflictError, LockLostError, UnavailableError, log
 from ._io import Cancelled
 from ._nodes import Nodes, new_key
-from ._stream_reader import stream_path, subscribe
-from ._values import decode, value_of
+from ._values import value_of
 
 _CLEANUP_SECONDS = 0.5  # keeps Ctrl-C prompt
 _ROUND_SECONDS = 3  # the longest wait of one request, so that a frozen node is noticed
@@ -36,7 +35,7 @@ class Tenure:
         self._pid, self._has_ended = os.getpid(), False
         self._age = stopwatch(counts_jumps=False)  # since the last successful request was first sent
         self._key: dict[str, str] = {}  # it also identifies the position in the queue
-        self._uses_queue = False  # for this key
+        self._uses_queue = False  # false if the wait was over at the key's first request
         self._is_undecided = False  # a request may have taken the lock
         self._failure: Exception | None = None
         self._held, self._is_deleted_by_client = held, False
@@ -98,8 +97,6 @@ class Tenure:
                 if monotonic() >= deadline:
                     error.args = (f"{self.name!r} is locked. To wait longer, set `wait`.",)
                     raise
-                if not self._uses_queue:
-                    await self._watch_until_free(deadline)
             except CairnError as error:
                 # If all candidates gave up, nobody would lead once the store has space again.
                 may_pass = isinstance(error, UnavailableError) or (error.code == "QUOTA_EXCEEDED" and deadline == math.inf)
@@ -132,27 +129,7 @@ class Tenure:
         except CairnError as error:
             is_refused = error.status == 412 or error.code == "QUOTA_EXCEEDED"
             self._is_undecided = not is_refused and (was_undecided or error.outcome != "not_applied")
-            if self._uses_queue and error.status == 400:  # an older node has no queue
-                self._uses_queue = False
-                return await self._create(seconds, wait_end, cancelled)
-            if not self._uses_queue and error.status == 412:  # nodes replay it, unlike that of a wait
-                self._key = {}
             raise
-
-    async def _watch_until_free(self, deadline: float) -> None:
-        def is_over() -> bool:
-            return self._must_stop() or monotonic() >= deadline
-
-        path, seconds = stream_path("watch", self.name, False), min(self._seconds, max(deadline - monotonic(), 0.001))
-        try:
-            with contextlib.closing(await subscribe(self._nodes, path, seconds, is_over)) as subscription:
-                subscription.exchange.deadline = deadline
-                while (message := await subscription.read())["type"] != "value" or decode(message) is not None:
-                    continue
-        except CairnError as error:
-            if not is_over() and not isinstance(error, UnavailableError):
-                raise
-            await self._nodes.io.pause(0.1, is_over)  # the next attempt to acquire the lock reports an outage
 
     async def _check_holder(self, seconds: float, at: str | None = None) -> int:
         """Returns the value's index. A recreated cluster may have given the same index to another holder."""
