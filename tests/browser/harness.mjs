@@ -149,11 +149,11 @@ export async function watchCopies(page) {
   return () => page.evaluate(() => window.copied);
 }
 
-/** Makes the page see a cluster that has neither large transactions nor comments. */
-export async function showAsOlder(page) {
+/** Makes the page see a cluster with small transactions, so that a few values take several steps. */
+export async function limitOperations(page, max_operations = 128) {
   await page.route(({ pathname }) => pathname === "/v1/cluster", async (route) => {
     const json = await route.fetch().then((response) => response.json()).catch(() => null);
-    await (json ? route.fulfill({ json: { ...json, max_operations: 128 } }) : route.abort()).catch(() => {});
+    await (json ? route.fulfill({ json: { ...json, max_operations } }) : route.abort()).catch(() => {});
   });
   await page.reload();
 }

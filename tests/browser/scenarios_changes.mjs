@@ -1,6 +1,6 @@
 // Whole changes in the dashboard: one transaction with a comment, and its undo after a reload.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, field, good, longScenario, open, panel, row, scenario, showAsOlder, startCluster, toast, until, writeAll } from "./harness.mjs";
+import { checkAccess, choose, equal, field, good, limitOperations, longScenario, open, panel, row, scenario, startCluster, toast, until, writeAll } from "./harness.mjs";
 import { same } from "./units.mjs";
 
 const dialog = (page) => page.getByRole("dialog");
@@ -116,13 +116,12 @@ scenario("changes: each dialog writes one transaction with its comment", async (
   await close();
 });
 
-scenario("changes: an older cluster gets no comments, and an import in steps", async (browser) => {
+scenario("changes: an import with too many values takes several transactions", async (browser) => {
   const { cairn, page, close } = await prepare(browser, "#/values?prefix=a/&name=a/x");
-  await showAsOlder(page);
+  await limitOperations(page);
   await field(page).waitFor();
   await offerImport(page, numbered("a/", 200));
   await dialog(page).getByText("This takes 2 transactions").waitFor();
-  equal(await comment(page).count(), 0, "fields for a comment");
   await button(page, "Import 200 values").click();
   await toast(page).getByText("Imported 200 values.").waitFor();
   same(await lastWrite(cairn), [72, undefined], "the last step");

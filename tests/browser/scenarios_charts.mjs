@@ -75,7 +75,7 @@ scenario("charts: the survivors of a leader tell its election, their lag and the
   await close();
 });
 
-scenario("charts: beside an older node they begin empty, and then fill", async (browser) => {
+scenario("charts: without recorded figures they begin empty, and then fill", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster);
   await page.route("**/metrics/recent*", (route) => route.fulfill({ status: 404, json: { code: "not_found" } }));
@@ -124,7 +124,7 @@ scenario("unit: the nodes' samples become points of a chart", async () => {
   const leader = [sample(11, { state: "leader", lag_entries: { 2: 30, 3: null } }), sample(6, { state: "leader" }), sample(1, { state: "follower" })];
   const follower = [12, 7, 2].map((age) => sample(age, { state: "follower", writes_per_second: 3 }));
   const points = pointsOf([leader, follower, [sample(13, { state: "follower" }), sample(8), sample(3, { state: "idle" })]]);
-  equal(row(points, 2, "lag"), "30,0,NaN", "the leader's word, and none without a leader");
+  equal(row(points, 2, "lag"), "30,0,0", "the leader's word, and the member's own without a leader");
   equal(row(points, 3, "lag"), "NaN,0,0", "a member that the leader hasn't heard from, and an idle store");
   equal(row(points, 1, "write_p50_ms"), "2,2,NaN", "the latency of the leader");
   equal(row(points, 2, "writes_per_s"), "7,7,7", "the node's rate for the default store");

@@ -231,8 +231,8 @@ scenario("an upgrade shows until when one can go back, and the command that fini
   const { page, close } = await open(browser, cluster, "", { timezoneId: "UTC" });
   const status = await clusterOf(cluster.base);
   await page.getByText(`cluster version ${status.cluster_version}`).waitFor();
-  let upgrade = { next_version: 21, older_members: [2], silent_members: [] };
-  await page.route(({ pathname }) => pathname === "/v1/cluster", (route) => route.fulfill({ json: { ...status, cluster_version: 20, upgrade } }));
+  let upgrade = { next_version: 26, older_members: [2], silent_members: [] };
+  await page.route(({ pathname }) => pathname === "/v1/cluster", (route) => route.fulfill({ json: { ...status, cluster_version: 25, upgrade } }));
   await page.getByText("until the upgrade is finished. Node 2 runs an older release.").waitFor();
   upgrade = { ...upgrade, older_members: [], finishes_at: "2030-01-02T03:04:05Z" };
   await page.getByText(/until 2 Jan 2030.*03:04:05/).waitFor();

@@ -1,6 +1,6 @@
 // Copying, comparing and renaming values and folders.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, good, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until, writeAll } from "./harness.mjs";
+import { checkAccess, choose, equal, good, limitOperations, open, panel, quickScenario, routePlanWrites, row, scenario, startCluster, toast, until, writeAll } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 async function fill(client, values) {
@@ -133,7 +133,7 @@ scenario("copy: a rename in several transactions survives a lost response and a 
   const values = numbered("old/", 150);
   const { client, page, close } = await prepare(browser, values, "#/values?prefix=old/");
   let writes = 0;
-  await showAsOlder(page);
+  await limitOperations(page);
   await routePlanWrites(page, async (route) => {
     writes += 1;
     if (writes === 1) return route.fetch().then(() => route.abort());
@@ -158,7 +158,7 @@ scenario("copy: a rename in several transactions survives a lost response and a 
 scenario("copy: a TTL that comes halfway stops it, and one undo takes back what was written twice", async (browser) => {
   const { client, page, close } = await prepare(browser, { ...numbered("a/", 70), "b/1000": "old", "b/only": "stays" }, "#/values?prefix=a/");
   let writes = 0;
-  await showAsOlder(page);
+  await limitOperations(page, 64);
   await routePlanWrites(page, async (route) => {
     if ((writes += 1) === 1) await client.renew("a/1069", "1h", (await client.get("a/1069")).index);
     await route.continue();
@@ -174,7 +174,7 @@ scenario("copy: a TTL that comes halfway stops it, and one undo takes back what 
   await tickAll(page);
   await press(page, "Copy 8 values");
   await dialog(page).waitFor({ state: "detached" });
-  await undo(page);
+  await undo(page, "Undo 70 changes");
   same(await contents(client, "b/"), { "b/1000": "old", "b/only": "stays" }, "after one undo");
   await close();
 });
@@ -222,7 +222,7 @@ scenario("copy: an undo keeps a TTL that was changed since", async (browser) => 
 scenario("copy: one undo takes back a second attempt that got no response", async (browser) => {
   const { client, page, close } = await prepare(browser, { ...numbered("a/", 70), "b/1000": "old" }, "#/values?prefix=a/");
   let writes = 0;
-  await showAsOlder(page);
+  await limitOperations(page, 64);
   const unroute = await routePlanWrites(page, async (route) => {
     const response = await route.fetch();
     if ((writes += 1) > 1) return route.abort();
@@ -238,7 +238,7 @@ scenario("copy: one undo takes back a second attempt that got no response", asyn
   await says(page, /check whether .* applied/i);
   await unroute();
   await page.keyboard.press("Escape");
-  await undo(page);
+  await undo(page, "Undo 70 changes");
   await toast(page).getByText("Undid 70 changes").waitFor();
   same(await contents(client, "b/"), { "b/1000": "old" }, "after one undo");
   await close(/ERR_FAILED/);
@@ -246,7 +246,7 @@ scenario("copy: one undo takes back a second attempt that got no response", asyn
 
 scenario("copy: an undo that stops halfway can be finished", async (browser) => {
   const { client, page, close } = await prepare(browser, numbered("a/", 70), "#/values?prefix=a/");
-  await showAsOlder(page);
+  await limitOperations(page);
   await begin(page, "Rename…", "b/");
   await press(page, "Rename 70 values");
   await dialog(page).waitFor({ state: "detached" });

@@ -160,22 +160,6 @@ scenario("expiry: a deleted value becomes permanent only if it was, or after a q
   await close();
 });
 
-scenario("expiry: while older members can't keep it, the editor asks", async (browser) => {
-  const { cairn, page, close, show, stored } = await begin(browser);
-  const json = { detail: "Any text.", code: "UNAVAILABLE", reason: "cluster_too_old", outcome: "not_applied" };
-  await page.route("**/v1/values/k?*", (route) =>
-    route.request().postData()?.includes("keep_expiry") ? route.fulfill({ status: 503, json }) : route.continue(),
-  );
-  await cairn.set("k", "old", { lease: "session" });
-  await show("k");
-  await field(page).fill("new");
-  await button(page, "Save").click();
-  await question(page).getByText("until all members are upgraded").waitFor();
-  await question(page).getByRole("button", { name: "Save" }).click();
-  equal((await stored("k", "new")).lease, "session", "the lease");
-  await close();
-});
-
 scenario("editor: however a conflict is closed, the next save overwrites nothing", async (browser) => {
   const { cairn, page, close, show } = await begin(browser);
   await cairn.set("k", "original");

@@ -1,6 +1,6 @@
 // The history: searching it, folders at an earlier moment, undo and revert, and the client's methods for it.
 import { connect, nameFromBytes } from "cairn-client";
-import { checkAccess, choose, equal, good, longScenario, open, panel, quickScenario, routePlanWrites, row, scenario, showAsOlder, startCluster, toast, until, watchCopies, writeAll } from "./harness.mjs";
+import { checkAccess, choose, equal, good, limitOperations, longScenario, open, panel, quickScenario, routePlanWrites, row, scenario, startCluster, toast, until, watchCopies, writeAll } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const odd_name = `shop/${nameFromBytes(Uint8Array.of(0xff))} &+\n`;
@@ -196,7 +196,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await cairn.set("tied", "1", { lease: "shop/holder" });
   await cairn.deletePrefix("shop/prod/");
   const { page, close } = await open(browser, cluster, "#/values?prefix=shop/", { bypassCSP: true });
-  await showAsOlder(page);
+  await limitOperations(page);
   await row(page, "Deployment (apps/v1), 30 B").waitFor();
   good(await row(page, object).locator(".head").evaluate((head) => head.scrollWidth <= head.clientWidth), "a long name is cut");
   await choose(page, "Actions for this list", "View earlier state");
@@ -271,7 +271,7 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
   const { index } = await cairn.set("mark", "1");
   await cairn.deletePrefix("a/");
   const { page, close } = await open(browser, cluster, `#/values?prefix=a/&at=${index}`);
-  await showAsOlder(page);
+  await limitOperations(page);
   await until("the last page", () => page.getByRole("treegrid").press("End").then(() => row(page, "11199").count()));
   await button(page, "Revert to this…").click();
   await button(page, "Revert 1,200 changes").waitFor();

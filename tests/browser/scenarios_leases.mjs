@@ -212,23 +212,19 @@ scenario("locks: the view counts waiters, in another store and with a limited to
   }
 });
 
-scenario("locks: counts of waiters come in pages, and claim no more than older nodes allow", async (browser) => {
+scenario("locks: counts of waiters come in pages, and vanish if they can't be read", async (browser) => {
   const cluster = await startCluster(3);
   for (const name of ["a", "b"]) await put(cluster.base, name, "host", { ttl: "1h" });
   const { page, close } = await open(browser, cluster, "#/locks");
-  let is_old = false;
+  let is_failing = false;
   await page.route(/\/v1\/waiters/, (route) => {
-    if (is_old) return route.fulfill({ status: 404, json: { status: 404, code: "NOT_FOUND", reason: "no_such_path" } });
+    if (is_failing) return route.fulfill({ status: 404, json: {} });
     const is_second = route.request().url().includes("after=a");
     return route.fulfill({ json: is_second ? { waiters: [{ name: "b", count: 1200 }] } : { waiters: [{ name: "a", count: 2 }], next: "a" } });
   });
   await rowOf(page, "b").getByText("1,200 waiting").waitFor();
-  await page.route(`${cluster.base}/v1/cluster*`, async (route) => {
-    const response = await route.fetch();
-    await route.fulfill({ response, json: { ...(await response.json()), version: "another" } });
-  });
-  await rowOf(page, "a").getByText("2+ waiting").waitFor();
-  is_old = true;
+  await rowOf(page, "a").getByText("2 waiting").waitFor();
+  is_failing = true;
   await page.getByText("waiting").first().waitFor({ state: "detached" });
   await page.getByText("· 2 values").waitFor();
   await page.unrouteAll({ behavior: "ignoreErrors" });
@@ -301,23 +297,9 @@ longScenario("locks: 50,000 expiring values are read as far as they are shown", 
   await close();
 });
 
-longScenario("locks: an older node, and a cluster without a quorum", async (browser) => {
+longScenario("locks: a cluster without a quorum", async (browser) => {
   const cluster = await startCluster(3);
   await putSession(cluster.base, "a");
-  const old = await open(browser, cluster, "#/cluster");
-  const json = { status: 400, code: "INVALID", detail: 'The query parameter "only" is not supported here.' };
-  await old.page.route(/[?&](only|lease)=.*timeout=/, (route) => route.fulfill({ status: 400, json }));
-  await old.page.getByRole("link", { name: "Locks" }).click();
-  await old.page.getByText("older version of Cairn").waitFor();
-  await put(cluster.base, "lock", "host", { ttl: `${8 * slowness}s` });
-  await old.page.goto(`${cluster.base}/#/values?name=lock`);
-  await panel(old.page).getByText("expires in").waitFor();
-  await send(cluster.base, "PATCH", "/v1/values/lock", { ttl: "30m" });
-  await panel(old.page).getByText(/^29 min \d+ s$/).waitFor();
-  await choose(old.page, "Actions for this value", "Delete…");
-  await dialog(old.page).getByText("This node's version can't list them.").waitFor();
-  await old.close();
-
   const { page, close } = await open(browser, cluster, "#/locks");
   await rowOf(page, "sessions/a").waitFor();
   for (const node of cluster.ids.slice(1)) await ask({ do: "kill", node });

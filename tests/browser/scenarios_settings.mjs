@@ -154,10 +154,8 @@ scenario("settings: a search for one name doesn't fetch every value that has its
   await client.set("unrelated", '{"db": 1, "host": 2}');
   const { page, close } = await open(browser, cluster, "#/values");
   const fetched = new Set();
-  let is_old = false;
   await page.route(/\/v1\/values\?.*search=/, async (route) => {
-    const url = route.request().url();
-    const response = await route.fetch({ url: is_old ? url.replace("search_values", "unknown") : url });
+    const response = await route.fetch();
     for (const { name } of (await response.json()).values ?? []) fetched.add(name);
     await route.fulfill({ response });
   });
@@ -170,7 +168,6 @@ scenario("settings: a search for one name doesn't fetch every value that has its
   await finds("unrelated", ["unrelated"]);
   await finds("DB_HOST example.com", ["db/host"]);
   await finds("unrelated", ["unrelated"]);
-  is_old = true;
   await finds("db.host", ["db/host"]);
   await page.unrouteAll({ behavior: "wait" });
   await close();

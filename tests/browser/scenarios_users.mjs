@@ -75,11 +75,9 @@ scenario("users: sign in with a password, until it changes", async (browser) => 
   await submit(page, "alice", "wrong");
   await page.getByText("The user name, the password or the store is wrong.").waitFor();
   await checkAccess(page, "the form");
-  for (const [status, text] of [[401, "doesn't support passwords"], [429, "Try again in 5 seconds."], [404, "doesn't support passwords"]]) {
-    await page.route("**/v1/authenticate*", (route) => route.fulfill({ status, headers: { "Retry-After": "5" }, json: {} }), { times: 1 });
-    await submit(page, "alice");
-    await page.getByText(text).waitFor();
-  }
+  await page.route("**/v1/authenticate*", (route) => route.fulfill({ status: 429, headers: { "Retry-After": "5" }, json: {} }), { times: 1 });
+  await submit(page, "alice");
+  await page.getByText("Try again in 5 seconds.").waitFor();
   await submit(page, "alice");
   await page.getByText("Your account can't read any values.").waitFor();
   const kept = JSON.stringify([await page.context().storageState(), await page.evaluate(() => ({ ...sessionStorage })), page.url(), await page.content()]);

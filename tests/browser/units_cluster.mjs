@@ -121,7 +121,7 @@ scenario("unit: problems: each kind is one incident, with the nodes' own words",
   equal(found([[], [], []], {}, { nodes })[0].effect, "2 writes per second (overloaded) fail.", "requests fail without a problem");
 });
 
-scenario("unit: problems: none is shown twice, and older releases still show theirs", async () => {
+scenario("unit: problems: none is shown twice", async () => {
   const { findIncidents } = await load("cluster/incidents.ts");
   const titles = (told) => findIncidents(told).map(({ title }) => title);
   const problems = [problem("member_unreachable")];
@@ -132,10 +132,6 @@ scenario("unit: problems: none is shown twice, and older releases still show the
   same(titles(withProblems(damaged, {}, { stores })), ["Store red: damaged"], "an administrator sees which store");
   same(titles(withProblems(damaged)), ["Node 2: store damaged"], "others see which node");
   same(titles(withProblems([[{ kind: "store_suspended", detail: "" }], [], []], { suspended: true })), [], "a suspended store");
-  const views = [[3, { node: 3, leader: 1, members: [], ready: false, not_ready_reason: "The disk is stalled." }]];
-  const older = situation([member(1), member(2, { disk_problem: "full" }), member(3)], { problems: [] }, { views });
-  same(titles(older), ["Node 2: disk full", "Node 3: not ready"], "older members");
-  same(titles(situation([member(1), member(2), member(3)], { leader: 0, ready: false })), ["Node 1: no leader"], "an older node in use");
 });
 
 scenario("unit: problems: a failed audit log stops writes, and hides no other fault", async () => {

@@ -1,5 +1,4 @@
 // One page of a search. Nodes find only the exact words, so other spellings of a name take further requests.
-import { hasStatus } from "cairn-client/error";
 import { respelled, widened } from "./spellings";
 import { nodeSearch, orderOf } from "./value_rows";
 
@@ -27,8 +26,8 @@ export async function searchPage<Page extends Found>(search: string, list: (quer
   const ask = (words: string, more = {}) => list({ search: nodeSearch(words) || undefined, ...more });
   if (widened(search) === search) return ask(search);
   const askWidely = (more = {}) => ask(widened(search), { keys_only: "true", limit: candidates_max, ...more });
-  // Many values contain the short parts of a word. Older nodes reject `search_values`.
-  const askNames = () => askWidely({ search_values: "false" }).catch((error: unknown) => (hasStatus(error, 400) ? askWidely() : Promise.reject(error)));
+  // Many values contain the short parts of a word.
+  const askNames = () => askWidely({ search_values: "false" });
   // With several words, some may be in the value.
   const [exact, candidates] = await Promise.all([ask(search), search.trim().includes(" ") ? askWidely() : askNames()]);
   let next = earlier(exact.next, candidates.next);

@@ -29,7 +29,6 @@ async function askMember({ id, http }: Member): Promise<MemberLoad> {
   if (!base || isBarred(base)) return { id, problem: "This page can't connect to it." };
   try {
     const response = await withToken(sessionToken, () => fetchWithin(`${base}/v1/clients`, interval_ms));
-    if (response.status === 404) return { id, problem: "It is too old to report its clients." };
     if (!response.ok) return { id, problem: (await errorOf(response)).message };
     const load = parseJson(await response.text()) as Load & { node: number };
     // A proxy may have chosen another node, which must not count twice.

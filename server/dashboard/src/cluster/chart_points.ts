@@ -51,8 +51,7 @@ export type RecentEvent = { age_seconds: number; node: number } & ({ type: "elec
 export interface Recent {
   received_s: number;
   samples: readonly RecentSample[];
-  /** Missing: the node has an older release, whose followers don't report their lag either. */
-  events?: readonly RecentEvent[];
+  events: readonly RecentEvent[];
 }
 
 export const interval_s = 5;
@@ -84,11 +83,11 @@ function sampleAt({ received_s, samples }: Recent, at_s: number): RecentSample |
 }
 
 /** The leader knows the lag of a member best. Two leaders mean a change, or a partition. Without any, the member's own figure counts. */
-function recordedLag(id: number, samples: ReadonlyMap<number, RecentSample>, reports_own_lag: boolean): number {
+function recordedLag(id: number, samples: ReadonlyMap<number, RecentSample>): number {
   const own = samples.get(id);
   if (own?.store?.state === "idle") return 0;
   const leaders = [...samples.values()].filter(({ store }) => store?.state === "leader");
-  const witnesses = leaders.length === 0 && reports_own_lag && own?.store ? [own] : leaders;
+  const witnesses = leaders.length === 0 && own?.store ? [own] : leaders;
   const lags = witnesses.map(({ store }) => store?.lag_entries?.[id]).map((lag) => (lag === undefined ? 0 : (lag ?? NaN)));
   return lags.length === 0 ? NaN : Math.max(...lags);
 }
@@ -121,8 +120,7 @@ export function recordedPoints(recents: ReadonlyMap<number, Recent>, is_default_
       const sample = sampleAt(recent, at_s);
       if (sample) samples.set(id, sample);
     }
-    const lagOf = (id: number) => recordedLag(id, samples, recents.get(id)?.events !== undefined);
-    const nodes = [...samples].map(([id, sample]) => [id, recordedFigures(sample, lagOf(id), is_default_store)] as const);
+    const nodes = [...samples].map(([id, sample]) => [id, recordedFigures(sample, recordedLag(id, samples), is_default_store)] as const);
     if (nodes.length > 0) points.unshift({ at_s, nodes: new Map(nodes) });
   }
   return points;

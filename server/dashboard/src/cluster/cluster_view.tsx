@@ -65,8 +65,7 @@ function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlinePro
         <span class="note">
           {up >= needed && !is_old && `tolerates ${up === needed ? "no failure" : counted(up - needed, "failure")} · `}
           {maxBytes && !is_old && `store ${connection.get().has_stores ? `${cluster.store ?? "default"} ` : ""}${percentText(bytes / maxBytes)} full · `}
-          term {cluster.term} · cluster {cluster.cluster_id}
-          {cluster.cluster_version && ` · cluster version ${cluster.cluster_version}`}
+          term {cluster.term} · cluster {cluster.cluster_id} · cluster version {cluster.cluster_version}
         </span>
       </p>
       <span class="spacer" />

@@ -15,7 +15,7 @@ export interface NodeFigures {
   disk_p99_ms: number;
   commit_p50_ms: number;
   commit_p99_ms: number;
-  /** As the node's own clients saw it. NaN: they wrote nothing, or the node has an older release. */
+  /** As the node's own clients saw it. NaN: they wrote nothing. */
   write_p50_ms: number;
   write_p99_ms: number;
   /** Log entries behind the leader; NaN: not known. */
@@ -164,7 +164,6 @@ function baseOf(cluster: Cluster, id: number): string | null {
   return address ? memberBase(address) : null;
 }
 
-/** An older node doesn't have the route. Its lines begin with what this page collects. */
 async function addRecorded(cluster: Cluster): Promise<void> {
   const now_s = Date.now() / 1000;
   const recents = new Map<number, Recent>();

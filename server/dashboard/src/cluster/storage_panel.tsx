@@ -149,7 +149,6 @@ function Fillers({ found: { stamp, total, fillers, is_partial, problem } }: { fo
   );
 }
 
-/** Nothing for a node that is too old to count. */
 export function StoragePanel({ cluster, is_old }: { cluster: Cluster; is_old: boolean }) {
   const found = useSurvey();
   const usage = storeUsage(cluster);

@@ -4,14 +4,10 @@ import type { Cluster } from "../connection/api";
 import { clientLine } from "../connection/commands";
 import { Command } from "../parts/command";
 
-/** Up to this version, a cluster upgrades as soon as all members support the next version. */
-const last_undelayed_version = 20;
-
 export function UpgradeNotice({ cluster }: { cluster: Cluster }): JSX.Element | null {
-  const { upgrade, cluster_version = 0 } = cluster;
+  const { upgrade, cluster_version } = cluster;
   if (!upgrade) return null;
-  const event = cluster_version < last_undelayed_version ? "all members are upgraded" : "the upgrade is finished";
-  const until = upgrade.finishes_at ? new Date(upgrade.finishes_at).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "long" }) : event;
+  const until = upgrade.finishes_at ? new Date(upgrade.finishes_at).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "long" }) : "the upgrade is finished";
   return (
     <div class="incidents">
       <details class="incident waiting" open>

@@ -29,9 +29,8 @@ export interface Member {
   hears?: boolean;
   /** What the answering node sends arrives there; left out while nobody can tell. */
   reaches?: boolean;
-  /** As it last reported them, with a generic `detail`. Missing if it is silent or has an older release. */
+  /** As it last reported them, with a generic `detail`. Missing if it is silent. */
   problems?: Problem[];
-  disk_problem?: "full" | "failing";
   [other: string]: unknown;
 }
 
@@ -39,8 +38,8 @@ export interface Cluster {
   cluster_id: string;
   cluster_name?: string;
   max_value_bytes?: number;
-  /** Of one transaction. Older nodes don't say. */
-  max_operations?: number;
+  /** Of one transaction. */
+  max_operations: number;
   /** The leader, term, indexes and usage are those of this store. Missing: the default store. */
   store?: string;
   node: number;
@@ -53,17 +52,16 @@ export interface Cluster {
   /** In this page's state, it means that the node serves current values: see isNodeReady(). */
   ready: boolean;
   not_ready_reason?: string;
-  /** The answering node's own. Missing if it has an older release. */
+  /** The answering node's own. */
   problems?: Problem[];
   /** The store serves no clients. */
   suspended?: boolean;
   leader_since?: string;
   started_at?: string;
-  /** Older nodes don't say. */
   started_by?: "systemd" | "kubernetes" | "container" | "deploy/up" | "other";
   systemd_unit?: string;
   version?: string;
-  cluster_version?: number;
+  cluster_version: number;
   /** It is there until the cluster has the version of this node. */
   upgrade?: { next_version: number; finishes_at?: string; older_members: number[]; silent_members: number[] };
   snapshot_index?: number;

@@ -1,5 +1,5 @@
 // The problems that nodes report about themselves, and what they mean for this page's requests. Pure.
-import type { Cluster, Member, Problem } from "./api";
+import type { Cluster, Problem } from "./api";
 
 /** Such as "audit log failed". Kinds are plain words, so this also works for those of later releases. */
 export function problemLabel({ kind }: Problem): string {
@@ -35,19 +35,11 @@ export function isFullyUsable(cluster: Cluster): boolean {
   return cluster.ready && !obstacleOf(cluster);
 }
 
-/** A node of an older release has no list. `own` is its own response, if this page has one. */
-function olderProblems(member: Member | undefined, own: Cluster | undefined): Problem[] {
-  const advice = "Read the node's log for the cause.";
-  if (member?.disk_problem) return [{ kind: `disk_${member.disk_problem}`, detail: `The disk is ${member.disk_problem}.`, advice }];
-  if (own?.leader === 0) return [{ kind: "no_leader", detail: "There is no leader, or it can't be reached.", advice }];
-  return own && !own.ready && own.not_ready_reason ? [{ kind: "not_ready", detail: own.not_ready_reason, advice }] : [];
-}
-
 /** Returns the problems of the member `id`. `own` is that member's own response, if this page has one. */
 export function problemsOf(id: number, cluster: Cluster, own?: Cluster): Problem[] {
   const member = cluster.members.find((other) => other.id === id);
-  if (id === cluster.node) return cluster.problems ?? olderProblems(member, cluster);
-  if (!member?.problems) return own?.problems ?? olderProblems(member, own);
+  if (id === cluster.node) return cluster.problems ?? [];
+  if (!member?.problems) return own?.problems ?? [];
   // The list that the node in use passes on is newer, but the member's own has the exact cause.
   return member.problems.map((problem) => own?.problems?.find(({ kind }) => kind === problem.kind) ?? problem);
 }

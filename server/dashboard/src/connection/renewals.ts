@@ -1,8 +1,7 @@
 // Follows the renewals of the values whose countdowns are shown. Neighbors share one request.
-import { hasStatus } from "cairn-client/error";
 import { useEffect, useState } from "preact/hooks";
 import { serverNow } from "./clock";
-import { cairn, connection } from "./connection";
+import { cairn } from "./connection";
 import { isUnlisted, Pace, readFirstNames, repeat, retry_after_ms, sortedNames } from "./lease_reads";
 
 export interface Deadline {
@@ -25,8 +24,6 @@ const interval_max_ms = 30_000;
 
 const followed = new Map<string, TrackedDeadline>();
 const pace = new Pace(1_800_000);
-/** Nodes that can't select values by kind. They are asked for one name at a time. */
-const older_nodes = new Set<string>();
 let polling: AbortController | null = null;
 
 /** Holders renew well before the end, so the next reading is after a quarter of the time left. */
@@ -40,14 +37,12 @@ function note(entry: TrackedDeadline, expire: string | undefined, read_at_ms: nu
 async function readDue(signal: AbortSignal): Promise<number> {
   const [first] = [...followed].sort(([, a], [, b]) => a.due_at_ms - b.due_at_ms);
   if (!first || first[1].due_at_ms > performance.now()) return tick_ms;
-  const { base } = connection.get();
-  const is_older = older_nodes.has(base);
   // From the most urgent one on, so that none waits for ever. Those before it come along if they are due, too.
   const all = sortedNames(followed.keys());
   let from = all.indexOf(first[0]);
   const isDueSoon = (name = "") => (followed.get(name)?.due_at_ms ?? Infinity) <= performance.now() + interval_min_ms;
-  while (!is_older && isDueSoon(all[from - 1])) from -= 1;
-  const names = is_older ? [first[0]] : all.slice(from);
+  while (isDueSoon(all[from - 1])) from -= 1;
+  const names = all.slice(from);
   while (names.length > 1 && !isDueSoon(names.at(-1))) names.pop();
   const news = names.map((name) => followed.get(name)?.news);
   try {
@@ -57,17 +52,13 @@ async function readDue(signal: AbortSignal): Promise<number> {
       note(first[1], value?.expire, asked_at_ms);
       return pace.waitAfter(value?.value.length ?? 0, 0);
     }
-    const { values, covered, bytes } = await readFirstNames(names, is_older ? {} : { only: "expiring" }, signal);
+    const { values, covered, bytes } = await readFirstNames(names, { only: "expiring" }, signal);
     for (const [i, name] of names.slice(0, covered).entries()) {
       const entry = followed.get(name);
       if (entry && entry.news === news[i]) note(entry, values.find((value) => value.name === name)?.expire, asked_at_ms);
     }
     return pace.waitAfter(bytes, 0);
-  } catch (error) {
-    if (hasStatus(error, 400) && !is_older) {
-      older_nodes.add(base);
-      return 0;
-    }
+  } catch {
     // The countdown says that it isn't confirmed once it has run out.
     first[1].due_at_ms = performance.now() + retry_after_ms;
     return retry_after_ms;

@@ -3,13 +3,10 @@ import { hasReason, hasStatus } from "cairn-client/error";
 import { connection } from "./connection";
 import { mayBeApplied } from "./leader";
 
-/** Clusters of every version take this many operations. */
+/** The number of operations in one small step of a large read or deletion. */
 export const step_operations = 128;
 
 export const operationsMax = () => connection.get().cluster?.max_operations ?? step_operations;
-
-/** Large transactions came together with comments and `prev_values`. */
-export const hasLargeTransactions = () => operationsMax() > step_operations;
 
 /** A node takes a body of six times --max-value-bytes and 64 KiB. Like the command line, the page sends at most 6 MiB. */
 export const bodyBytesMax = () => Math.min(6 << 20, 6 * (connection.get().cluster?.max_value_bytes ?? 1 << 20) + (64 << 10));

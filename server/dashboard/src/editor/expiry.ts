@@ -50,8 +50,7 @@ export async function wasPermanent(name: string, indexes: readonly number[]): Pr
       const past = await cairn.get(name, { at });
       return past !== null && isPermanent(past);
     } catch (error) {
-      // Older nodes can't read the past.
-      if (!hasStatus(error, 400, 410)) throw error;
+      if (!hasStatus(error, 410)) throw error;
     }
   }
   return false;

@@ -1,4 +1,4 @@
-// Asks how long a value should last, where its expiry and its lease can't simply be kept.
+// Asks how long a deleted value should last when it is created again.
 import { useState } from "preact/hooks";
 import type { SetOptions } from "cairn-client/requests";
 import type { Expiry } from "cairn-client/values";
@@ -6,8 +6,6 @@ import { visibleName } from "../base/bytes";
 import { Dialog } from "../parts/dialog";
 
 export interface AskedExpiry {
-  /** deleted: the value is created again. upgrade: some members don't know `keep_expiry`. */
-  reason: "deleted" | "upgrade";
   /** What the value had; null: unknown. */
   had: Expiry | null;
   /** Its lease, if that still exists. */
@@ -18,10 +16,7 @@ export interface AskedExpiry {
   answer(options: SetOptions | null): void;
 }
 
-function reasonText({ reason, had, lease }: AskedExpiry): string {
-  if (reason === "upgrade") {
-    return "The cluster can't keep the expiry and the lease until all members are upgraded. Saving replaces both.";
-  }
+function reasonText({ had, lease }: AskedExpiry): string {
   if (!had) return "This value may have had a TTL or a lease before it was deleted.";
   if (!had.lease) return "This value had a TTL, which ended with it.";
   const tied = `This value ${had.expire ? "had a TTL and " : ""}was tied to the lease ${visibleName(had.lease)}`;
@@ -29,7 +24,7 @@ function reasonText({ reason, had, lease }: AskedExpiry): string {
 }
 
 export function ExpiryQuestion(asked: AskedExpiry) {
-  const { reason, lease, answer } = asked;
+  const { lease, answer } = asked;
   const [ttl, setTtl] = useState(asked.ttl);
   const [is_tied, setTied] = useState(lease !== undefined);
   const ends = ttl !== "" || is_tied;
@@ -61,7 +56,7 @@ export function ExpiryQuestion(asked: AskedExpiry) {
             Cancel
           </button>
           <button type="submit" class="primary" disabled={!ends}>
-            {reason === "deleted" ? "Restore" : "Save"}
+            Restore
           </button>
         </footer>
       </form>

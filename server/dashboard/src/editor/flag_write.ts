@@ -1,5 +1,5 @@
 // Changes a flag with compare-and-set, and keeps its TTL and lease.
-import { hasReason, hasStatus } from "cairn-client/error";
+import { hasStatus } from "cairn-client/error";
 import { visibleName } from "../base/bytes";
 import { withSetting, type Flag } from "../base/flag_text";
 import { problemText } from "../connection/api";
@@ -20,11 +20,7 @@ async function replaceText(name: string, index: number, text: string, comment?: 
   try {
     return (await cairn.set(name, text, { index, keepExpiry: true, comment })).index;
   } catch (error) {
-    if (mayBeApplied(error)) throw error;
-    if (hasReason(error, "unknown_member", "cluster_too_old")) {
-      throw new Error("The cluster can't keep a TTL until its upgrade is finished. Open the value to change it.", { cause: error });
-    }
-    if (!hasStatus(error, 412)) throw error;
+    if (mayBeApplied(error) || !hasStatus(error, 412)) throw error;
     throw new Error("The value was changed or deleted meanwhile. Nothing was overwritten. Check it in the list.", { cause: error });
   }
 }

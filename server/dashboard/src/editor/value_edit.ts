@@ -2,7 +2,7 @@
 //
 // Saving is compare-and-set against the version that the edit began with. Until something is typed, that is always the
 // current one.
-import { hasReason, hasStatus } from "cairn-client/error";
+import { hasStatus } from "cairn-client/error";
 import { setRequest, type Request, type SetOptions } from "cairn-client/requests";
 import { expiryOf, toBytes, type Bytes, type Expiry, type Value } from "cairn-client/values";
 import { sizeText } from "../base/bytes";
@@ -64,11 +64,6 @@ function conditionOf(against: Value | null): SetOptions {
 /** Whether one cluster can have had both, in this order. */
 function canFollow(earlier: Value, later: Value): boolean {
   return earlier.index < later.index || (earlier.index === later.index && sameBytes(earlier.value, later.value));
-}
-
-/** An older node doesn't know the member, and a newer one refuses it while older ones are members. */
-function lacksKeepExpiry(error: unknown): boolean {
-  return hasReason(error, "unknown_member", "cluster_too_old") && error.outcome !== "unknown";
 }
 
 const default_value_bytes_max = 1 << 20;
@@ -282,14 +277,14 @@ export class ValueEdit {
     if (drops_expiry || this.prefix !== null) return as_entered;
     const had = basis && !isPermanent(basis) ? basis : await lastExpiry(name);
     if (had && !had.lease && (ttl || !had.expire)) return as_entered;
-    const expiry = await this.askExpiry("deleted", had);
+    const expiry = await this.askExpiry(had);
     return expiry && { ...expiry, create: true };
   }
 
-  private async askExpiry(reason: AskedExpiry["reason"], had: Expiry | null): Promise<SetOptions | null> {
+  private async askExpiry(had: Expiry | null): Promise<SetOptions | null> {
     // A token that can't read the lease can't tie anything to it, but the write says that better.
     const is_gone = had?.lease && (await cairn.get(had.lease).catch(() => undefined)) === null;
-    const about = { reason, had, lease: is_gone ? undefined : had?.lease, ttl: this.state.get().ttl };
+    const about = { had, lease: is_gone ? undefined : had?.lease, ttl: this.state.get().ttl };
     const options = await new Promise<SetOptions | null>((answer) => this.state.update({ asked: { ...about, answer } }));
     this.state.update({ asked: null });
     return options;
@@ -306,7 +301,8 @@ export class ValueEdit {
     try {
       return await withLeader(async () => {
         const options = await plan();
-        return options !== null && (await this.send(value, options));
+        if (options) await this.send(value, options);
+        return options !== null;
       }, unconfirmed !== null);
     } catch (error) {
       if (mayBeApplied(error)) this.state.update({ unconfirmed: value });
@@ -321,17 +317,10 @@ export class ValueEdit {
     }
   }
 
-  private async send(value: Bytes, options: SetOptions): Promise<boolean> {
+  private async send(value: Bytes, options: SetOptions): Promise<void> {
     const { name, basis, clash, bytes, comment } = this.state.get();
     const before = clash?.theirs ?? basis;
-    let index: number;
-    try {
-      ({ index } = await cairn.set(name, value, { ...options, comment: sentComment(comment) }));
-    } catch (error) {
-      if (!options.keepExpiry || !lacksKeepExpiry(error)) throw error;
-      const expiry = await this.askExpiry("upgrade", before);
-      return expiry !== null && this.send(value, { ...expiry, index: options.index });
-    }
+    const { index } = await cairn.set(name, value, { ...options, comment: sentComment(comment) });
     // Undo leaves out temporary values, but takes back the override of a permanent one.
     const offers_undo = isPermanent(before ?? {}) && !(options.ttl && options.create) && !options.lease;
     tell(options.create ? "Value created." : "Value changed.", offers_undo ? [index] : []);
@@ -342,7 +331,6 @@ export class ValueEdit {
     this.state.update({ basis: saved, is_foreign: false, ...no_input, comment: "", unconfirmed: null, clash: null, note });
     this.forgetDiscarded();
     this.is_created = true;
-    return true;
   }
 
   /** Whether it was deleted, whatever is there by now. */

@@ -6,13 +6,14 @@
 // only says when to read again.
 import { pause, stopwatch } from "cairn-client/attempt";
 import { heldMoment, type ChangeFilter, type ChangesPage } from "cairn-client/changes";
-import { hasStatus, isMissing, maySucceedLater } from "cairn-client/error";
+import { hasStatus, maySucceedLater } from "cairn-client/error";
 import { Allowance } from "../base/allowance";
 import { Store } from "../base/store";
+import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
 import { Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
 import { earliestMs, isDuration, isIndex } from "../past/moments";
-import { bytesOfChanges, historyProblem, readChanges } from "../past/reading";
+import { bytesOfChanges, readChanges } from "../past/reading";
 import { eventCount, takePage, type Entry, type Hole, type Write } from "../past/timeline";
 import { containsWords } from "../base/value_rows";
 
@@ -122,9 +123,8 @@ export class EventsModel {
         void onConnection?.(null);
         return writes;
       } catch (error) {
-        // The page may move to a node that is newer and knows the route.
-        if (signal.aborted || !(maySucceedLater(error) || hasStatus(error, 401) || isMissing(error))) throw error;
-        this.failure = historyProblem(error);
+        if (signal.aborted || !(maySucceedLater(error) || hasStatus(error, 401))) throw error;
+        this.failure = problemText(error);
         this.feed.draw();
         await Promise.all([onConnection?.(error), pause(retry_after_ms, signal)]);
       }
@@ -150,7 +150,7 @@ export class EventsModel {
     try {
       await this.fill(hole, signal);
     } catch (error) {
-      if (!signal.aborted) hole.failure = historyProblem(error);
+      if (!signal.aborted) hole.failure = problemText(error);
     }
   }
 

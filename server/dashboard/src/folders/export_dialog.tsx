@@ -8,7 +8,6 @@ import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import { exportLine } from "../parts/marks";
-import { storeUsage } from "./limits";
 import { commandLine, TaskStatus, useTask, type FolderDialogProps } from "./task";
 import { useUsage, usageText } from "./usage";
 import { fileStem } from "../parts/target";
@@ -65,7 +64,6 @@ export function ExportDialog({ prefix, onClose }: FolderDialogProps) {
           <code>cairn import</code>, and protect it as you protect the values.
         </p>
         {is_local && <p class="warn">There is no quorum. You get what node {cluster.node} has, which may be out of date.</p>}
-        {cluster && !storeUsage(cluster) && <p class="warn">Node {cluster.node} is too old to export leases.</p>}
         <CopyButton label="Copy as command" text={() => `${commandLine("export", prefix)} > ${nameWord(exportFileName(prefix))}`} />
       </div>
       <TaskStatus task={task} verb="Exported" />

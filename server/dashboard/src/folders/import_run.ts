@@ -4,7 +4,7 @@ import { transactionRequest, type Operation } from "cairn-client/requests";
 import { sizeText, visibleName } from "../base/bytes";
 import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
-import { bodyBytesMax, hasLargeTransactions, operationsMax, step_operations } from "../connection/write_limits";
+import { bodyBytesMax, operationsMax, step_operations } from "../connection/write_limits";
 import type { Sent } from "./batch_writer";
 import { footprintOfItem, isExpired, isSameValue, isWritten, storedBytes, valueBytes, type CurrentValue, type Item, type PlacedEntry } from "./import_plan";
 import { ttl_max_ms, type Entry } from "./import_reader";
@@ -68,11 +68,7 @@ function fitsOneRequest(items: readonly Item[]): boolean {
 export function batchesOf(items: readonly Item[], needs_steps = false): Item[][] {
   const written = items.filter(isWritten);
   const is_whole = !needs_steps && fitsOneRequest(written);
-  const footprintOf = (item: Item) => {
-    const footprint = footprintOfItem(item);
-    return hasLargeTransactions() ? { ...footprint, load: { operations: 1, sent: footprint.new_bytes, returned: 0 } } : footprint;
-  };
-  const batches = orderedBatches(written, footprintOf, { operations: operationsMax(), sent: is_whole ? Infinity : Math.min(step_bytes, bodyBytesMax()) });
+  const batches = orderedBatches(written, footprintOfItem, { operations: operationsMax(), sent: is_whole ? Infinity : Math.min(step_bytes, bodyBytesMax()) });
   return needs_steps ? splitAtLeastOnce(batches) : batches;
 }
 
@@ -91,6 +87,6 @@ export async function putItems(items: readonly Item[], expired: Set<string>, com
   if (puts.length === 0) return { written: [] };
   // A slow connection needs longer for a large request.
   const steps = Math.ceil(items.reduce((sum, { entry }) => sum + 1 + entry.value.length, 0) / step_bytes);
-  const { index } = await cairn.txn(puts, { comment, prevValues: !hasLargeTransactions(), timeout: `${10 * steps}s` });
+  const { index } = await cairn.txn(puts, { comment, prevValues: false, timeout: `${10 * steps}s` });
   return { index, written: items.filter(({ entry }) => !expired.has(entry.name)) };
 }

@@ -6,7 +6,7 @@ import type { Grant } from "../connection/rights";
 /** The same as for the alert CairnStoreAlmostFull. */
 export const nearly_full_share = 0.8;
 
-/** Null: the node is too old to count. */
+/** Null: the node hasn't reported it. */
 export function storeUsage(cluster: Cluster | null): Usage | null {
   const usage = cluster?.usage as { values: number; bytes: number; max_bytes?: number } | undefined;
   return usage ? { values: usage.values, bytes: usage.bytes, maxBytes: usage.max_bytes } : null;

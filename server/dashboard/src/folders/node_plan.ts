@@ -1,12 +1,11 @@
 // Reads the node's plan for an undo, a revert, a copy or a rename, and has the node apply the chosen part of it.
 import { changesPageOf, changesRequest } from "cairn-client/changes";
-import { CairnError, hasReason } from "cairn-client/error";
 import { joinedPlan, planPages, sendPlan, type Indexes, type Plan, type PlanEntry, type PlannedChange, type PlanRequest } from "cairn-client/plans";
 import type { Nodes } from "cairn-client/nodes";
 import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { currentNodes } from "../connection/connection";
-import { bodyBytesMax, hasLargeTransactions, isTooLarge, operationsMax } from "../connection/write_limits";
+import { bodyBytesMax, isTooLarge, operationsMax } from "../connection/write_limits";
 import { changedText, type Sent } from "./batch_writer";
 import { nameBytes, storedBytes, valueBytes } from "./import_plan";
 import { orderedBatches, splitAtLeastOnce, type Footprint } from "./transactions";
@@ -25,20 +24,6 @@ export interface Preview extends Plan {
 export interface Choice {
   name: string;
   changes: PlannedChange[];
-}
-
-/** During an upgrade, the node in use can be too old to plan. */
-async function withPlanner<Result>(work: (nodes: Nodes) => Promise<Result>): Promise<Result> {
-  const nodes = currentNodes();
-  for (const base of nodes.in_order) {
-    nodes.moveTo(base);
-    try {
-      return await work(nodes);
-    } catch (error) {
-      if (!hasReason(error, "no_such_path")) throw error;
-    }
-  }
-  throw new Error("The nodes in reach are too old for this. Finish their upgrade, or use the command line.");
 }
 
 const entriesOf = ({ changes, skipped, conflicts }: Plan): PlanEntry[] => [...skipped, ...conflicts, ...changes];
@@ -82,28 +67,25 @@ async function* dryRunPages(nodes: Nodes, request: PlanRequest): AsyncGenerator<
 }
 
 /** Returns null if the plan is too large for the page or for the node. */
-export function readPreview(request: PlanRequest, signal: AbortSignal): Promise<Preview | null> {
-  return withPlanner(async (nodes) => {
-    const pages: Plan[] = [];
-    let [entries, bytes] = [0, 0];
-    try {
-      for await (const page of dryRunPages(nodes, { ...request, dryRun: true, signal })) {
-        pages.push(page);
-        for (const { name, value, previous } of entriesOf(page)) {
-          entries += 1;
-          bytes += name.length + (value?.length ?? 0) + (previous?.value.length ?? 0);
-        }
-        if (entries > held_entries_max || bytes > held_bytes_max) return null;
+export async function readPreview(request: PlanRequest, signal: AbortSignal): Promise<Preview | null> {
+  const pages: Plan[] = [];
+  let [entries, bytes] = [0, 0];
+  try {
+    for await (const page of dryRunPages(currentNodes(), { ...request, dryRun: true, signal })) {
+      pages.push(page);
+      for (const { name, value, previous } of entriesOf(page)) {
+        entries += 1;
+        bytes += name.length + (value?.length ?? 0) + (previous?.value.length ?? 0);
       }
-    } catch (error) {
-      if (isTooLarge(error)) return null;
-      // Callers take any other 404 for a node that is too old.
-      throw hasReason(error, "no_such_value") ? new CairnError(error.message, { ...error, status: 400 }) : error;
+      if (entries > held_entries_max || bytes > held_bytes_max) return null;
     }
-    const plan = joinedPlan(pages);
-    // A moment such as "10m" would move.
-    return { ...plan, request: request.action === "revert" ? { ...request, to: plan.to ?? request.to } : request };
-  });
+  } catch (error) {
+    if (isTooLarge(error)) return null;
+    throw error;
+  }
+  const plan = joinedPlan(pages);
+  // A moment such as "10m" would move.
+  return { ...plan, request: request.action === "revert" ? { ...request, to: plan.to ?? request.to } : request };
 }
 
 /** Returns the choice for each name that selects a change. The target's name selects both halves of a rename. */
@@ -139,10 +121,7 @@ function footprintOfChoice(choice: Choice): Footprint {
     sizes = { name, sent, old_bytes: sum(parts.map(({ old_bytes }) => old_bytes)), new_bytes: sum(parts.map(({ new_bytes }) => new_bytes)) };
     known_sizes.set(choice, sizes);
   }
-  // Older clusters also count the check of a source, and the replaced values.
-  const is_old = !hasLargeTransactions();
-  const has_pair = changes.some(({ source, target }) => (source ?? target) !== undefined);
-  return { ...sizes, load: { operations: is_old && has_pair ? 2 : changes.length, sent: sizes.sent, returned: is_old ? sizes.old_bytes : 0 } };
+  return { ...sizes, load: { operations: changes.length, sent: sizes.sent } };
 }
 
 /** This is a forecast. With `needs_steps`, the node has refused a single transaction. */
@@ -154,7 +133,7 @@ export function batchesOf(choices: readonly Choice[], needs_steps: boolean): Cho
 /** The node writes these choices as the preview showed them. It skips a value that has become a lease since. */
 export async function applyChoices(preview: Preview, choices: readonly Choice[], comment: string | undefined): Promise<Sent<Choice>> {
   const request = { ...preview.request, names: choices.map(({ name }) => name), plannedAt: preview.index, comment };
-  const done = await withPlanner((nodes) => sendPlan(nodes, request));
+  const done = await sendPlan(currentNodes(), request);
   const applied = choicesOf(done);
   return { index: done.index, written: choices.filter(({ name }) => done.truncated || applied.has(name)) };
 }

@@ -3,9 +3,6 @@ import type { BaseClient, OperationResult } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
 import { step_operations } from "../connection/write_limits";
 
-// A transaction can return the values that it replaces, up to 4 MiB.
-const returned_bytes_max = 3 << 20;
-
 /** The most that one transaction gets. */
 export interface BatchLimits {
   operations: number;
@@ -19,8 +16,8 @@ export interface Footprint {
   new_bytes: number;
   lease?: string;
   expire_ms?: number;
-  /** What an item of several operations adds to a transaction, and to the bytes of its request and response. */
-  load?: { operations: number; sent: number; returned: number };
+  /** What an item of several operations adds to a transaction, and to the bytes of its request. */
+  load?: { operations: number; sent: number };
 }
 
 /**
@@ -31,17 +28,14 @@ export function orderedBatches<Item>(items: readonly Item[], footprintOf: (item:
   const rankOf = ({ lease, old_bytes, new_bytes }: Footprint) => (lease ? 2 : 0) + (new_bytes < old_bytes ? 0 : 1);
   const ordered = items.map((item) => ({ item, ...footprintOf(item) })).sort((a, b) => rankOf(a) - rankOf(b));
   const batches: Item[][] = [];
-  let [operations, sent, returned] = [0, 0, 0];
-  for (const { item, name, load: given, ...sizes } of ordered) {
-    // A deletion sends only its name, and returns nothing.
-    const [old_bytes, new_bytes] = sizes.new_bytes === 0 ? [0, name.length] : [sizes.old_bytes, sizes.new_bytes];
-    const load = given ?? { operations: 1, sent: new_bytes, returned: old_bytes };
+  let [operations, sent] = [0, 0];
+  for (const { item, new_bytes, load = { operations: 1, sent: new_bytes } } of ordered) {
     const last = batches[batches.length - 1];
-    const fits = last && operations + load.operations <= limits.operations && sent + load.sent <= limits.sent && returned + load.returned <= returned_bytes_max;
+    const fits = last && operations + load.operations <= limits.operations && sent + load.sent <= limits.sent;
     if (fits) last.push(item);
     else batches.push([item]);
-    if (!fits) [operations, sent, returned] = [0, 0, 0];
-    [operations, sent, returned] = [operations + load.operations, sent + load.sent, returned + load.returned];
+    if (!fits) [operations, sent] = [0, 0];
+    [operations, sent] = [operations + load.operations, sent + load.sent];
   }
   return batches;
 }

@@ -51,10 +51,9 @@ export function isOutdated(then: Stamp, now: Stamp): boolean {
   return then.totals !== now.totals ? age_ms >= refresh_min_ms : then.index !== now.index && age_ms >= same_totals_ms;
 }
 
-/** The page is visible, and its node responds and can count. */
+/** The page is visible, and its node responds. */
 export function canCount(): boolean {
-  const { status, cluster } = connection.get();
-  return document.visibilityState === "visible" && status === "connected" && storeUsage(cluster) !== null;
+  return document.visibilityState === "visible" && connection.get().status === "connected";
 }
 
 async function read(prefix: string, counted: CachedUsage): Promise<void> {

@@ -19,7 +19,7 @@ import { etcdLeaseId, etcdQueueOf, holderText, inQueueOrder, lockRowOf, timeMean
 import { readDetails, readPage, usePolled } from "../connection/lease_reads";
 import { Release } from "./release";
 import { SecretText } from "../parts/secret_text";
-import { readWaiters, WaiterCount } from "./waiters";
+import { readWaiters } from "./waiters";
 
 const interval_ms = 2000;
 const names_max = 50;
@@ -63,7 +63,7 @@ function Facts({ row, addressOf }: PartProps) {
       )}
       {by && <Fact name="Token">{by}</Fact>}
       {comment && <Fact name="Comment"><Comment text={comment} /></Fact>}
-      {waiters !== undefined && <Fact name="Waiting"><WaiterCount waiters={waiters} /></Fact>}
+      {waiters !== undefined && <Fact name="Waiting">{count(waiters)}</Fact>}
       {expire && <Fact name="Expires in"><Countdown expire={expire} name={name} index={index} /></Fact>}
       {!expire && !lease && <Fact name="Expires">never</Fact>}
       {lease && <Fact name="Tied to"><LeaseName lease={lease} href={addressOf(lease)} /></Fact>}

@@ -1,7 +1,7 @@
 // The rows of the Locks view. It reads a page when somebody scrolls there, and reads the rows in sight again and again.
 //
 // The stream of events has no renewals, and would bring every write of the store.
-import { hasReason, hasStatus } from "cairn-client/error";
+import { hasStatus } from "cairn-client/error";
 import { binaryOf } from "cairn-client/names";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
@@ -15,8 +15,7 @@ export interface LocksState {
   rows: readonly LockRow[];
   /** The next page begins after this name; null: there is none. */
   next: string | null;
-  /** unsupported: the node is too old for this view. */
-  status: "loading" | "read" | "failed" | "forbidden" | "unsupported";
+  status: "loading" | "read" | "failed" | "forbidden";
   failure: string;
   /** New rows that wait until the list no longer holds still. */
   waiting: number;
@@ -134,8 +133,7 @@ export class LocksModel {
       return tick_ms;
     } catch (error) {
       this.due_at_ms = 0;
-      const is_old = hasReason(error, "unknown_parameter");
-      const status = hasStatus(error, 403) ? "forbidden" : is_old ? "unsupported" : "failed";
+      const status = hasStatus(error, 403) ? "forbidden" : "failed";
       if (!signal.aborted) this.state.update({ status, failure: problemText(error) });
       return retry_after_ms;
     }

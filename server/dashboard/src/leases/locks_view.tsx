@@ -21,7 +21,6 @@ import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from 
 import { LocksModel, type LocksState } from "./locks_model";
 import { useDeadline } from "../connection/renewals";
 import { SecretText } from "../parts/secret_text";
-import { WaiterCount } from "./waiters";
 import "./leases.css";
 
 const columns: Column[] = [
@@ -64,7 +63,7 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
       <NameCell name={name} sign={lease && !etcdQueueOf(row) ? "file" : "lock"} />
       <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
         {ahead !== null && <QueueBadge ahead={ahead} />}
-        {waiters !== undefined && <span class="badge"><WaiterCount waiters={waiters} /> waiting</span>}
+        {waiters !== undefined && <span class="badge">{count(waiters)} waiting</span>}
         {is_gone ? "no longer held" : <SecretText name={row.name} text={holderText(row)} masked={row.masked} />}
       </span>
       <span class="cell-ties" role="gridcell" title={tiesText(row)}>
@@ -88,11 +87,9 @@ const feed_statuses = {
   read: "live",
   failed: "broken",
   forbidden: "forbidden",
-  unsupported: "forbidden",
 } as const;
 
 function ListNote({ state: { status, rows, next } }: { state: LocksState }) {
-  if (status === "unsupported") return <p class="note" />;
   return (
     <FeedNote state={{ status: feed_statuses[status], version: 0 }} pace="Auto-refresh">
       {status !== "loading" && `${count(rows.length)}${next === null ? "" : "+"} ${rows.length === 1 ? "value" : "values"}`}
@@ -102,7 +99,6 @@ function ListNote({ state: { status, rows, next } }: { state: LocksState }) {
 
 function NoLocks({ place, state: { status, next, failure } }: { place: Place; state: LocksState }) {
   if (status === "forbidden") return <ReadablePrefixes place={place} />;
-  if (status === "unsupported") return <p class="empty">This node runs an older version of Cairn, which can't list locks.</p>;
   if (next !== null) return <p class="empty">{failure || (place.search ? "Searching…" : "Loading…")}</p>;
   if (place.search || place.only) return <p class="empty">No locks or leases match.</p>;
   return (

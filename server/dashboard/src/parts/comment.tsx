@@ -1,15 +1,12 @@
 // The optional comment of a change: its field, and its text.
 import { useState } from "preact/hooks";
 import { visibleLine } from "../base/bytes";
-import { useStore } from "../base/store";
-import { connection } from "../connection/connection";
-import { hasLargeTransactions } from "../connection/write_limits";
 
 const comment_bytes_max = 500;
 
-/** What a write sends for this input. Older clusters reject comments. */
+/** What a write sends for this input. */
 export function sentComment(typed: string): string | undefined {
-  return (hasLargeTransactions() && typed.trim()) || undefined;
+  return typed.trim() || undefined;
 }
 
 const excessBytes = (typed: string) => new TextEncoder().encode(sentComment(typed)).length - comment_bytes_max;
@@ -23,8 +20,6 @@ interface FieldProps {
 }
 
 export function CommentField({ typed, disabled, onType }: FieldProps) {
-  useStore(connection);
-  if (!hasLargeTransactions()) return null;
   const excess = excessBytes(typed);
   return (
     <div class="comment-field">

@@ -104,8 +104,7 @@ export function EndsWith(props: DeletionTarget & { onShown?(): void }) {
   useEffect(() => void (is_shown && onShown?.()), [is_shown]);
   const them = names?.length === 1 ? "it" : "them";
   if (error !== undefined) {
-    const obstacle = hasStatus(error, 400) ? "This node's version" : hasStatus(error, 403) && `Your ${credentialWord()}`;
-    const reason = obstacle ? `${obstacle} can't list them.` : `Listing them failed: ${problemText(error)}`;
+    const reason = hasStatus(error, 403) ? `Your ${credentialWord()} can't list them.` : `Listing them failed: ${problemText(error)}`;
     return <p class="warn ends-with">Any values that are tied to {them} are deleted, too. {reason}</p>;
   }
   if (!result) return <p class="note ends-with">Looking for tied values…</p>;

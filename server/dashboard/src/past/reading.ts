@@ -1,8 +1,6 @@
 // Reads the history for the views.
 import { useEffect, useState } from "preact/hooks";
 import { changesPageOf, changesRequest, type ChangeFilter, type ChangesPage, type PastChange } from "cairn-client/changes";
-import { isMissing } from "cairn-client/error";
-import { problemText } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
 import type { Query } from "../connection/lease_reads";
 
@@ -24,11 +22,6 @@ export function usualConsistency(): "local" | undefined {
 
 export async function readChanges(filter: ChangeFilter, more: Query, signal: AbortSignal): Promise<ChangesPage> {
   return changesPageOf(await cairn.request(changesRequest(filter, { consistency: usualConsistency(), ...more }), { signal }));
-}
-
-export function historyProblem(error: unknown): string {
-  if (isMissing(error)) return "This node's version can't search the history. Upgrade it, or open the dashboard of another member.";
-  return problemText(error);
 }
 
 /** What one entry of the log has changed, in all folders that the token can read. */

@@ -1,7 +1,7 @@
 // Signing in with an access token or a password, who is signed in, and signing out.
 import { home_base } from "../base/home";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { CairnError, hasReason, hasStatus } from "cairn-client/error";
+import { CairnError, hasReason } from "cairn-client/error";
 import { memberBase, problemText } from "../connection/api";
 import { visibleLine, visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
@@ -38,9 +38,7 @@ async function submitPassword(fields: FormData): Promise<string> {
     token = await userToken(name, password, store.trim() || undefined);
   } catch (error) {
     if (hasReason(error, "invalid_password")) return "The user name, the password or the store is wrong.";
-    // An older node asks for a token even on a route that it doesn't have.
-    if (hasReason(error, "no_such_store") || !hasStatus(error, 401, 404)) throw error;
-    return "This node's version doesn't support passwords. Sign in with a token, or upgrade the node.";
+    throw error;
   }
   await signIn(token);
   return "";

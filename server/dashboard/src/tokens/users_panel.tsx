@@ -22,7 +22,7 @@ export interface Users {
   problem?: string;
 }
 
-/** Null: the store has no users or roles, or the node is too old to list them. Not polled, like the tokens. */
+/** Null: the store has no users or roles. Not polled, like the tokens. */
 export function useUsers(wanted: boolean): [Users | null, () => void] {
   const [users, setUsers] = useState<Users | null>(null);
   const { status } = useStore(session);

@@ -1,5 +1,4 @@
 // Reads one page of a list of values.
-import { hasStatus } from "cairn-client/error";
 import { withQuery } from "cairn-client/requests";
 import { decodeValue, type Expiry, type JsonBytes } from "cairn-client/values";
 import { cairn, connection } from "../connection/connection";
@@ -37,15 +36,14 @@ const patience = "3s";
 
 async function list({ prefix, search, is_whole, after, limit }: PageQuery, signal: AbortSignal, consistency?: "local") {
   let bytes = 0;
-  const ask = async (words: SearchQuery, details?: "true") => {
+  const ask = async (words: SearchQuery) => {
+    const details = words.keys_only ? undefined : "true";
     const query = { prefix, delimiter: is_whole ? undefined : "/", after: after || undefined, limit, ...words, consistency, details };
     const page = (await cairn.request({ method: "GET", path: withQuery("/v1/values", query) }, { signal, timeout: patience })) as ListResponse;
     bytes += response_bytes + JSON.stringify(page).length;
     return page;
   };
-  // Older nodes reject `details`.
-  const askInDetail = (words: SearchQuery) => ask(words, "true").catch((error: unknown) => (hasStatus(error, 400) ? ask(words) : Promise.reject(error)));
-  const listed = await searchPage(search, (words) => (words.keys_only ? ask(words) : askInDetail(words)));
+  const listed = await searchPage(search, ask);
   return { ...listed, bytes };
 }
 

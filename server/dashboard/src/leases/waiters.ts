@@ -1,9 +1,7 @@
 // How many clients wait for each lock. Waiting causes no event, so the counts are polled.
 import { binaryOf } from "cairn-client/names";
 import { withQuery } from "cairn-client/requests";
-import { count } from "../base/format";
-import { useStore } from "../base/store";
-import { cairn, connection } from "../connection/connection";
+import { cairn } from "../connection/connection";
 import { header_bytes } from "../connection/lease_reads";
 
 export interface Waiters {
@@ -27,7 +25,7 @@ interface NameRange {
 
 const pages_max = 10;
 
-/** Never throws: older nodes lack the route, and the list itself reports a failed node or a missing right. */
+/** Never throws: the list itself reports a failed node or a missing right. */
 export async function readWaiters({ prefix, after, last }: NameRange, signal: AbortSignal): Promise<Waiters> {
   const counts = new Map<string, number>();
   let bytes = 0;
@@ -44,10 +42,4 @@ export async function readWaiters({ prefix, after, last }: NameRange, signal: Ab
     bytes += header_bytes;
   }
   return { counts, bytes };
-}
-
-/** Nodes of older releases have no queue, so during an upgrade the count can be too low. */
-export function WaiterCount({ waiters }: { waiters: number }) {
-  const versions = new Set(Array.from(useStore(connection).views.values(), ({ version }) => version));
-  return <>{`${count(waiters)}${versions.size > 1 ? "+" : ""}`}</>;
 }
