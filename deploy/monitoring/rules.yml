@@ -4,12 +4,11 @@ groups:
     rules:
       - record: instance:cairn_raft_lag
         # In the store where a node is furthest behind. Each term comes from one scrape, because a busy cluster commits
-        # thousands of entries between two. The second term is for older releases, which lack the first.
-        # The third is the leaders' view: only they know the entries that a node hasn't received.
+        # thousands of entries between two. The second term is the leaders' view:
+        # only they know the entries that a node hasn't received.
         expr: |
           max without (peer) (
             cairn_raft_lag_entries
-            or (cairn_raft_commit_index - cairn_raft_applied_index)
             or (max by (job, peer) (cairn_peer_lag_entries) * on (job, peer) group_right () count_values without () ("peer", cairn_node_id)))
       - record: instance:cairn_disk_append_duration_seconds:p99
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(cairn_disk_append_duration_seconds_bucket[5m])))
@@ -216,13 +215,12 @@ groups:
         annotations: {summary: "{{ $labels.instance }} has the problem {{ $labels.kind }}; cairn status says what to do"}
 
       # The nodes record nothing about an unfinished upgrade, so this series carries its start forward; 0: there is none.
-      # Unlike "for", it survives gaps in scraping. The last line is for a rollback to a release without these metrics.
+      # Unlike "for", it survives gaps in scraping.
       - record: job:cairn_upgrade_started_timestamp_seconds
         expr: |
           max by (job) (last_over_time(cairn_upgrade_pending[1d]))
             * (max by (job) (last_over_time(job:cairn_upgrade_started_timestamp_seconds[7d])) > 0
               or max by (job) (timestamp(cairn_upgrade_pending)))
-          or 0 * max by (job) (cairn_node_id unless cairn_upgrade_delay_seconds)
       - alert: CairnUpgradeUnfinished
         # After a week, or a day after a longer delay. The delay "never" is infinite.
         expr: |

@@ -22,8 +22,7 @@ WRONG = {
     "restore.enabled=true,bucket.existingSecret=b,restore.to=2001-01-01T00:00:00Z": "requires restore.tokens",
     "restore.enabled=true,backup.enabled=true,bucket.existingSecret=b": "must not change",
     "tls.existingSecret=a,tls.issuerRef.name=b": "either", "tls.perPod=true": "requires tls",
-    "monitoring.serviceMonitor=true": "requires monitoring", "env.CAIRN_ID=1": "the chart sets CAIRN_ID",
-    "replicas=1,bootstrapReplicas=3": "needs replicas=3"}
+    "monitoring.serviceMonitor=true": "requires monitoring", "env.CAIRN_ID=1": "the chart sets CAIRN_ID"}
 
 
 def helm(directory, *arguments, status=0):
@@ -65,9 +64,10 @@ def test_the_choices_reach_the_restore(directory):
 
 
 def test_schema_names_each_wrong_value(directory):
-    values = "image=cairn:1,replicas=2,unheardOf=5,storage.size=10GB,backup.keep=week,restore.to=10m"
+    values = ("image=cairn:1,replicas=2,unheardOf=5,storage.size=10GB,backup.keep=week,restore.to=10m,"
+              "shellImage=a,bootstrapReplicas=3")
     error = helm(directory, "template", CHART, "--set", values, status=1).partition("Error:")[2]
-    for name in ("replicas", "unheardOf", "size", "keep", "restore"):
+    for name in ("replicas", "unheardOf", "size", "keep", "restore", "shellImage", "bootstrapReplicas"):
         assert name in error, (name, error)
 
 
@@ -132,7 +132,6 @@ def test_extra_hosts_can_be_ip_addresses(directory):
 USUAL = """
 image: {repository: example.com/cairn, tag: 20270101, pullPolicy: Always}
 fullnameOverride: kv
-shellImage: example.com/busybox:1
 imagePullSecrets: [plain, {name: named}]
 commonLabels: {team: 7}
 podLabels: {app: shop, tier: data}

@@ -13,7 +13,7 @@ tests:
       - {series: 'cairn_store_applied_index{job="cairn", instance="a", store="red"}', values: "15000+22500x20"}
       - {series: 'cairn_store_applied_index{job="cairn", instance="b", store="red"}', values: "0+22500x20"}
       - {series: 'cairn_peer_lag_entries{job="cairn", instance="a", peer="2"}', values: "30x20"}
-      # Node b has an older release, which lacks this metric.
+      - {series: 'cairn_raft_lag_entries{job="cairn", instance="b"}', values: "10x20"}
       - {series: 'cairn_raft_lag_entries{job="cairn", instance="a"}', values: "20x20"}
     promql_expr_test:
       - {expr: 'last_over_time(ALERTS[5m])', eval_time: 5m, exp_samples: []}
@@ -33,8 +33,6 @@ tests:
       - {series: 'cairn_node_id{job="cairn", instance="receives"}', values: "2x20"}
       - {series: 'cairn_raft_lag_entries{job="cairn", instance="receives"}', values: "0x20"}
       - {series: 'cairn_peer_lag_entries{job="cairn", instance="applies", peer="2"}', values: "30000x20"}
-      - {series: 'cairn_raft_commit_index{job="cairn", instance="older-release"}', values: "40007x20"}
-      - {series: 'cairn_raft_applied_index{job="cairn", instance="older-release"}', values: "7x20"}
     alert_rule_test:
       - alertname: CairnNodeBehind
         eval_time: 5m
@@ -43,8 +41,6 @@ tests:
             exp_annotations: {summary: applies is 20000 log entries behind}
           - exp_labels: {job: cairn, instance: receives, severity: warning}
             exp_annotations: {summary: receives is 30000 log entries behind}
-          - exp_labels: {job: cairn, instance: older-release, severity: warning}
-            exp_annotations: {summary: older-release is 40000 log entries behind}
   - name: a quiet node has one write of 150 ms
     interval: 15s
     input_series:

@@ -13,6 +13,7 @@ tests:
       - {series: 'cairn_certificate_expiry_timestamp_seconds{job="cairn", instance="without-tls"}', values: "0x80"}
       - {series: 'cairn_raft_commit_index{job="cairn", instance="a"}', values: "0+9000x80"}
       - {series: 'cairn_raft_applied_index{job="cairn", instance="a"}', values: "0 0+9000x79"}
+      - {series: 'cairn_raft_lag_entries{job="cairn", instance="a"}', values: "9000x80"}
       # Another cluster, which is far ahead.
       - {series: 'cairn_raft_commit_index{job="cairn-2", instance="b"}', values: "9000000x80"}
       - {series: 'cairn_raft_leader_changes_total{job="cairn", instance="a"}', values: "0 1 2 3x78"}
@@ -72,8 +73,7 @@ tests:
       - {series: 'cairn_peer_heard{job="cairn", instance="a", peer="2"}', values: "0x80"}
       - {series: 'cairn_peer_reached{job="cairn", instance="a", peer="3"}', values: "0x80"}
       - {series: 'cairn_certificate_expiry_timestamp_seconds{job="cairn", instance="a"}', values: "1000000x80"}
-      - {series: 'cairn_raft_commit_index{job="cairn", instance="a"}', values: "20000x80"}
-      - {series: 'cairn_raft_applied_index{job="cairn", instance="a"}', values: "9000x80"}
+      - {series: 'cairn_raft_lag_entries{job="cairn", instance="a"}', values: "11000x80"}
       - {series: 'cairn_raft_leader_changes_total{job="cairn", instance="a"}', values: "0+1x80"}
       - {series: 'cairn_data_bytes{job="cairn", instance="a"}', values: "800x80"}
       - {series: 'cairn_data_limit_bytes{job="cairn", instance="a"}', values: "1000x80"}
@@ -166,7 +166,7 @@ tests:
     input_series:
       - {series: 'cairn_store_applied_index{job="cairn", instance="a", store="red"}', values: "5x20"}
       - {series: 'cairn_store_applied_index{job="cairn", instance="b", store="red"}', values: "20000x20"}
-      # Both nodes have an older release, and node b leads the store.
+      # Node b leads the store.
       - {series: 'cairn_node_id{job="cairn", instance="a"}', values: "1x20"}
       - {series: 'cairn_peer_lag_entries{job="cairn", instance="b", peer="1"}', values: "19995x20"}
       - {series: 'cairn_store_leader_changes_total{job="cairn", instance="a", store="red"}', values: "0+1x20"}

@@ -14,9 +14,6 @@ tests:
       - {series: 'cairn_upgrade_delay_seconds{job="two weeks", instance="a"}', values: "1209600x20"}
       - {series: 'cairn_upgrade_pending{job="next upgrade", instance="a"}', values: "0 1 0x6 1x11"}
       - {series: 'cairn_upgrade_delay_seconds{job="next upgrade", instance="a"}', values: "86400x20"}
-      - {series: 'cairn_node_id{job="rollback", instance="a"}', values: "1x20"}
-      - {series: 'cairn_upgrade_pending{job="rollback", instance="a"}', values: "_ 1x3 _x4 1x11"}
-      - {series: 'cairn_upgrade_delay_seconds{job="rollback", instance="a"}', values: "_ 86400x3 _x4 86400x11"}
     promql_expr_test:
       - {expr: &firing 'count by (job) (ALERTS{alertname="CairnUpgradeUnfinished"})', eval_time: 8d, exp_samples: []}
       - {expr: *firing, eval_time: 9d, exp_samples: [{labels: '{job="gaps"}', value: 1}]}
@@ -27,4 +24,3 @@ tests:
         exp_samples:
           - {labels: '{job="two weeks"}', value: 1}
           - {labels: '{job="next upgrade"}', value: 1}
-          - {labels: '{job="rollback"}', value: 1}

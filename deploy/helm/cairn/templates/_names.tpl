@@ -76,7 +76,7 @@ metadata:
 {{- define "cairn.bootstrapReplicas" -}}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "cairn.name" .) }}
 {{- $recorded := dig "metadata" "annotations" "cairn/bootstrap-replicas" "" $live }}
-{{- .Values.bootstrapReplicas | default $recorded | default (min 3 .Values.replicas) }}
+{{- $recorded | default (min 3 .Values.replicas) }}
 {{- end }}
 
 {{- define "cairn.initialCluster" -}}
@@ -93,11 +93,9 @@ metadata:
 {{- end }}
 
 {{/* Where the generated secrets are. A rollback replays a revision's manifest, but not its hooks, so they are in `hooks`.
-They stay in the `manifest` for `helm template`, and if an older chart has put them there: Helm 3 could otherwise not roll back
-to that chart. */}}
+They are in the `manifest` for `helm template`. An installed release keeps the place that it has recorded. */}}
 {{- define "cairn.secretsPlace" -}}
 {{- $applied := lookup "v1" "ConfigMap" .Release.Namespace (print (include "cairn.name" .) "-applied") }}
-{{- $isOlder := and .Release.IsUpgrade (lookup "v1" "Service" .Release.Namespace (include "cairn.name" .)) }}
 {{- $isConnected := lookup "batch/v1" "Job" .Release.Namespace "" }}
-{{- dig "data" "secrets" (and $isConnected (not $isOlder) | empty | ternary "manifest" "hooks") $applied }}
+{{- dig "data" "secrets" (empty $isConnected | ternary "manifest" "hooks") $applied }}
 {{- end }}
