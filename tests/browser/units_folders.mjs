@@ -1,4 +1,5 @@
 // What the page decides about folders without a browser: reading a file, planning its import, and what fills the store.
+import { gzipSync } from "node:zlib";
 import { equal, good, scenario } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
@@ -16,7 +17,7 @@ scenario("unit: an import reads an export however it was saved", async () => {
     joined: text.replaceAll(/^\{/gm, "\ufeff{"),
     "CR only": text.replaceAll("\n", "\r"),
     "UTF-16": utf16(`\ufeff${text}`),
-    "UTF-16 without a mark": utf16(text).swap16(),
+    "UTF-16, big-endian": utf16(`\ufeff${text}`).swap16(),
     indented: objects.map((object) => JSON.stringify(object, null, 2)).join("\n"),
     array: JSON.stringify(objects, null, 2),
   };
@@ -53,6 +54,12 @@ scenario("unit: an import names the line of every error, and knows other formats
   same([entries, faults.map(({ line }) => line)], [[], mistakes.map((_, i) => i + 2)], "lines");
   for (const [i, [line, words]] of mistakes.entries()) good(faults[i].text.includes(words), `${line}: ${faults[i].text}`);
   equal(readImport("a", Buffer.from(`${start}}\n\n{"name":"\xe4"}`, "latin1")).faults[0].line, 3, "not UTF-8");
+  const unreadable = [
+    [Buffer.from(`${start}}`, "utf16le"), "UTF-16 without a byte order mark"],
+    [Buffer.from(`\ufeff${start}}\ud800`, "utf16le"), "not valid UTF-16LE"],
+    [gzipSync(`${start}}`), "binary or compressed"],
+  ];
+  for (const [bytes, words] of unreadable) good(readImport("a", bytes).faults[0].text.includes(words), words);
   equal(readImport("a.json", Buffer.from(`// copied\n[\n${start}}\n]`)).faults.map(({ line }) => line).join(), "1", "text before an array");
   const others = [
     ["a.json", '[\n\t{\n\t\t"key": "a",\n\t\t"flags": 0,\n\t\t"value": "MQ=="\n\t}\n]', "consul"],

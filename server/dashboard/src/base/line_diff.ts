@@ -1,5 +1,6 @@
 // Where two texts differ, line by line. Pure, and of bounded cost: between what they begin and end with alike, more than
 // `pairs_max` pairs of lines aren't compared, but are one difference.
+import { diffComm, type ICommResult } from "node-diff3";
 
 /** A stretch of both texts: the same lines, or what stands in place of each other (one of them may be empty). */
 export interface Stretch {
@@ -14,20 +15,6 @@ const paired_lines_max = 200;
 /** With their line ends. */
 function linesOf(text: string): string[] {
   return text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
-}
-
-/** At [i, j]: how many lines the longest common row has of those from `i` and from `j` on. */
-function commonLengths(one: string[], other: string[]): (i: number, j: number) => number {
-  const width = other.length + 1;
-  // The shorter side has no more lines than the root of `pairs_max`.
-  const lengths = new Uint16Array((one.length + 1) * width);
-  const at = (i: number, j: number) => lengths[i * width + j] ?? 0;
-  for (let i = one.length - 1; i >= 0; i -= 1) {
-    for (let j = other.length - 1; j >= 0; j -= 1) {
-      lengths[i * width + j] = one[i] === other[j] ? at(i + 1, j + 1) + 1 : Math.max(at(i + 1, j), at(i, j + 1));
-    }
-  }
-  return at;
 }
 
 export function diffLines(one: string, other: string): Stretch[] {
@@ -59,30 +46,14 @@ function diffWholeLines(one: string, other: string): Stretch[] {
   };
   const alike = (lines: string[]) => add(true, lines.join(""), lines.join(""));
   alike(ours.slice(0, head));
-  addBetween(ours.slice(head, ours.length - tail), theirs.slice(head, theirs.length - tail), add);
+  const [buffer1, buffer2] = [ours.slice(head, ours.length - tail), theirs.slice(head, theirs.length - tail)];
+  const runs: ICommResult<string>[] = buffer1.length * buffer2.length > pairs_max ? [{ buffer1, buffer2 }] : diffComm(buffer1, buffer2);
+  for (const run of runs) {
+    if (run.common) alike(run.common);
+    else add(false, run.buffer1.join(""), run.buffer2.join(""));
+  }
   alike(ours.slice(ours.length - tail));
   return stretches;
-}
-
-function addBetween(one: string[], other: string[], add: (same: boolean, one: string, other: string) => void): void {
-  if (one.length * other.length > pairs_max) return add(false, one.join(""), other.join(""));
-  const common = commonLengths(one, other);
-  let [i, j] = [0, 0];
-  while (i < one.length || j < other.length) {
-    const [mine, yours] = [one[i], other[j]];
-    if (mine !== undefined && mine === yours) {
-      add(true, mine, mine);
-      i += 1;
-      j += 1;
-    } else if (yours === undefined || (mine !== undefined && common(i + 1, j) >= common(i, j + 1))) {
-      add(false, mine ?? "", "");
-      i += 1;
-    } else {
-      add(false, "", yours);
-      j += 1;
-    }
-  }
-  return undefined;
 }
 
 export interface Part {

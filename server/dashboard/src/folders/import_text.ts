@@ -6,61 +6,29 @@ export interface Fault {
   text: string;
 }
 
-/* eslint-disable no-control-regex -- binary files begin with such bytes */
-const signatures: [RegExp, string][] = [
-  [/^CAIRNSNP/, "This is a backup of a whole cluster. Use cairn restore."],
-  [/^(\x1f\x8b|\x28\xb5\x2f\xfd|\xfd7zXZ|[^]{4}1AY&SY|PK\x03\x04|[^]{257}ustar\0)/, "This file is compressed, or an archive. Unpack it first."],
-  [/^[^]{16}\xed\xda\x0c\xed/, "This is a snapshot of etcd. Use cairn backup --from-etcd on its server."],
-  [/^(\xff\xfe\0\0|\0\0\xfe\xff)/, "This file is UTF-32 text. Save it as UTF-8."],
-];
-/* eslint-enable no-control-regex */
-const head_bytes = 300;
-
-/** Without a byte order mark, UTF-16 shows in the first two characters: every format starts with ASCII. */
-function encodingOf(head: string): string {
-  if (/^(\xff\xfe|[^\0]\0[^]\0)/.test(head)) return "UTF-16LE";
-  return /^(\xfe\xff|\0[^\0]\0[^])/.test(head) ? "UTF-16BE" : "UTF-8";
+/** Only a byte order mark selects UTF-16. */
+function encodingOf([first, second]: Uint8Array): string {
+  if (first === 0xff && second === 0xfe) return "UTF-16LE";
+  return first === 0xfe && second === 0xff ? "UTF-16BE" : "UTF-8";
 }
 
-function lineAtEnd(text: string): number {
-  return text.split(/\r\n?|\n/).length;
-}
-
-/** The text before the first bytes that aren't valid. */
-function validStart(bytes: Uint8Array, encoding: string): string {
-  let [good, bad, text] = [0, bytes.length + 1, ""];
-  while (bad - good > 1) {
-    const middle = (good + bad) >> 1;
-    try {
-      text = new TextDecoder(encoding, { fatal: true }).decode(bytes.subarray(0, middle), { stream: true });
-      good = middle;
-    } catch {
-      bad = middle;
-    }
-  }
-  return text;
-}
-
-/** With \n for every line end. If there is a fault, the text ends before it. */
+/** With \n for every line end. Invalid bytes become U+FFFD, so that the caller can still tell the format. */
 export function decodeFile(bytes: Uint8Array): { text: string; fault?: Fault } {
-  const head = String.fromCharCode(...bytes.subarray(0, head_bytes));
-  const other = signatures.find(([pattern]) => pattern.test(head));
-  if (other) return { text: "", fault: { line: 0, text: other[1] } };
-  const encoding = encodingOf(head);
+  const encoding = encodingOf(bytes);
+  // Files that were joined have a byte order mark each.
+  const decode = (fatal: boolean) => new TextDecoder(encoding, { fatal }).decode(bytes).replace(/\r\n?/g, "\n").replace(/(^|\n)\ufeff+/g, "$1");
+  const lineOf = (character: string) => text.slice(0, text.indexOf(character)).split("\n").length;
   let text: string;
   let fault: Fault | undefined;
   try {
-    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    text = decode(true);
   } catch {
-    text = validStart(bytes, encoding);
-    fault = { line: lineAtEnd(text), text: `the text is not valid ${encoding}; save the file as UTF-8` };
+    text = decode(false);
+    fault = { line: lineOf("\ufffd"), text: `the text is not valid ${encoding}; save the file as UTF-8` };
   }
-  const nul = text.indexOf("\0");
-  if (nul >= 0) {
-    return { text: "", fault: { line: lineAtEnd(text.slice(0, nul)), text: "a NUL byte: the file is binary, or mixes UTF-16 with other text" } };
-  }
-  // Files that were joined have a byte order mark each.
-  return { text: text.replace(/\r\n?/g, "\n").replace(/(^|\n)\ufeff+/g, "$1"), fault };
+  if (!text.includes("\0")) return { text, fault };
+  const cause = "a NUL byte: the file is binary or compressed, or is UTF-16 without a byte order mark; unpack it, or save it as UTF-8";
+  return { text: "", fault: { line: lineOf("\0"), text: cause } };
 }
 
 /** lines: .env or properties, which the command line tells apart. document: a file of some application. */
