@@ -8,7 +8,7 @@ namespace cairn::sim {
 LockWorkers::LockWorkers(IdleCluster& cluster, fsm::StoreId store)
     : cluster_(cluster), store_(store) {
     const std::int64_t count = random_.between(3, 9);
-    for (std::int64_t i = 0; i < count + (has_old_clients_ ? 2 : 0); ++i) {
+    for (std::int64_t i = 0; i < count + (has_tries_ ? 2 : 0); ++i) {
         begin(workers_.emplace_back(
             Worker{.name = i % 4 == 0 ? "lock/a" : "lock/b", .waits = i < count}));
     }
@@ -23,7 +23,7 @@ void LockWorkers::begin(Worker& worker) {
     create(worker);
 }
 
-// A client of an earlier release hears of a deletion a little later, and lets 20 ms pass.
+// A client that doesn't wait hears of a deletion a little later.
 void LockWorkers::watch(Worker& worker) {
     cluster_.queue.after(random_.between(1 * ms, 40 * ms), [this, &worker] {
         reference_.machine().get(worker.name) ? watch(worker) : begin(worker);
@@ -70,13 +70,13 @@ void LockWorkers::on_created(Worker& worker, const fsm::Output& output) {
     });
 }
 
-// A waiter that has lost a race against an old client is out of the queue for a moment.
+// A waiter that has lost a race against a try is out of the queue for a moment.
 void LockWorkers::check_order(const Worker& winner) const {
     for (const Worker& other : workers_) {
         const bool is_queued =
             other.asked && other.name == winner.name && other.sent_ns >= healthy_since_ns &&
             other.sent_ns + other.asked->query.wait_ms * ms > now_ns() + 100 * ms;
-        require(has_old_clients_ || !is_queued || other.sent_ns + 100 * ms > winner.first_sent_ns,
+        require(has_tries_ || !is_queued || other.sent_ns + 100 * ms > winner.first_sent_ns,
                 winner.key, " overtakes ", other.key);
     }
 }
@@ -153,8 +153,8 @@ std::int64_t LockWorkers::waiting_since_ns(const std::string& name, raft::NodeId
 }
 
 bool LockWorkers::has_each_held_since(std::int64_t time_ns) const {
-    return std::ranges::all_of(workers_,
-                               [time_ns](const Worker& each) { return each.held_ns >= time_ns; });
+    return std::ranges::all_of(
+        workers_, [time_ns](const Worker& each) { return !each.waits || each.held_ns >= time_ns; });
 }
 
 }  // namespace cairn::sim

@@ -21,6 +21,7 @@ class LockWorkers {
     // Returns since when a request has waited for the name at another node than `ignored`, or
     // INT64_MAX.
     std::int64_t waiting_since_ns(const std::string& name, raft::NodeId ignored) const;
+    // It counts only the workers that wait.
     bool has_each_held_since(std::int64_t time_ns) const;
 
     // The requests that are sent from this time on must keep their order, and must not fail.
@@ -57,7 +58,7 @@ class LockWorkers {
     const fsm::StoreId store_;
     Reference& reference_ = cluster_.observers.of(store_).reference();
     Random random_ = cluster_.random.stream("workers");
-    const bool has_old_clients_ = random_.chance(4000);
+    const bool has_tries_ = random_.chance(4000);
     std::deque<Worker> workers_;
     std::map<std::string, std::string> holders_;  // their keys, by name
     std::uint64_t key_count_ = 0;

@@ -46,8 +46,8 @@ class LockRun {
     }
 
  private:
-    // An open slot, and the round trips of a grant and its write.
-    static constexpr std::int64_t free_ns_max = server::WaitQueue::open_slot_ns + 100 * ms;
+    // The round trips of a grant and its write. Refused tries must add nothing.
+    static constexpr std::int64_t free_ns_max = 100 * ms;
 
     void transfer_leadership() {
         const SimNode& target = *cluster_.random.pick(cluster_.nodes);

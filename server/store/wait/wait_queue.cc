@@ -1,6 +1,7 @@
 #include "server/store/wait/wait_queue.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "fsm/text.h"
 #include "server/store/next_turn.h"
@@ -81,7 +82,6 @@ void WaitQueue::enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request,
     }
     ++waiter.queue->second.waiter_count;
     ++counts_by_sender_[waiter.sender];
-    trim(waiter.queue);
     changed_.insert(request.name());
     new_waiters_.push_back(id);
     waiters_.insert(std::move(waiter));
@@ -136,11 +136,9 @@ void WaitQueue::clear(std::int64_t now_ns) {
     while (!waiters_.empty()) {
         cancel(*waiters_.begin(), now_ns);
     }
-    idle_queues_.clear();
     queues_.clear();
     changed_.clear();
     new_waiters_.clear();
-    slot_ends_.clear();
     heard_ns_.clear();
     outboxes_.clear();
 }
@@ -170,21 +168,6 @@ WaitReply& WaitQueue::add_reply(const Id& id, WaitReply::Kind kind) {
 }
 
 // ---- the state
-
-void WaitQueue::on_refused(std::string_view command, std::int64_t now_ns) {
-    // A store in which nobody has ever waited pays nothing.
-    const auto create = last_sequence_ == 0 ? std::nullopt : fsm::read_create(command);
-    if (!create) {
-        return;
-    }
-    const auto named = queues_.try_emplace(std::string(create->name)).first;
-    if (Queue& queue = named->second; !queue.slot_arrived_ns) {
-        queue.slot_arrived_ns = now_ns;
-        queue.missed_slots = now_ns < queue.miss_until_ns ? queue.missed_slots + 1 : 0;
-    }
-    changed_.insert(named->first);
-    trim(named);
-}
 
 // The write of an earlier request can arrive after its grant has ended. Its repetition must not go
 // on waiting for a name that it holds.
@@ -232,9 +215,6 @@ void WaitQueue::on_state_replaced() {
 // ---- grants
 
 void WaitQueue::serve(const fsm::StateMachine& data, std::int64_t now_ns) {
-    while (!slot_ends_.empty() && slot_ends_.begin()->first <= now_ns) {
-        changed_.insert(std::move(slot_ends_.extract(slot_ends_.begin()).value().second));
-    }
     for (const Id& id : std::exchange(new_waiters_, {})) {
         const auto found = waiters_.find(id);
         if (found == waiters_.end() || found->is_granted || replay(*found, data)) {
@@ -269,7 +249,9 @@ void WaitQueue::advance_changed(const fsm::StateMachine& data, std::int64_t now_
         const auto name = changed_.begin();
         if (const auto named = queues_.find(*name); named != queues_.end()) {
             advance(named, data, now_ns);  // it changes no other name
-            trim(named);
+            if (named->second.waiter_count == 0) {
+                queues_.erase(named);
+            }
         }
         changed_.erase(name);
     }
@@ -284,32 +266,19 @@ void WaitQueue::advance(Queues::iterator named, const fsm::StateMachine& data,
         while (queue.granted_count > 0) {
             remove(*first_of(name));
         }
-        // A client has used the slot. Other clients that watch the name need another one.
-        if (std::exchange(queue.slot_ends_ns, 0) != 0) {
-            queue.slot_arrived_ns = now_ns;
-        }
     }
     if (holder) {
         queue.holder_index = holder->index;
         return;
     }
-    if (queue.granted_count > 0 || (queue.slot_ends_ns != 0 && now_ns < queue.slot_ends_ns)) {
+    if (queue.granted_count > 0) {
         return;
-    }
-    if (std::exchange(queue.slot_ends_ns, 0) != 0) {
-        queue.slot_arrived_ns.reset();
-        queue.miss_until_ns = now_ns + long_slot_ns;
     }
     const Waiter* first = first_of(name);
     while (first != nullptr && replay(*first, data)) {
         first = first_of(name);
     }
-    if (queue.slot_arrived_ns && (first == nullptr || *queue.slot_arrived_ns < first->arrived_ns)) {
-        const bool is_long = queue.missed_slots >= missed_slots_max;
-        queue.missed_slots = is_long ? 0 : queue.missed_slots;
-        queue.slot_ends_ns = now_ns + (is_long ? long_slot_ns : open_slot_ns);
-        slot_ends_.emplace(queue.slot_ends_ns, name);
-    } else if (first != nullptr) {
+    if (first != nullptr) {
         grant_first(*first, data, now_ns);
     }
 }
@@ -354,14 +323,7 @@ void WaitQueue::expire(const Waiter& waiter, const fsm::StateMachine& data, std:
         const bool is_silent = node != self_ && heard_ns_[node] <= waiter.deadline_ns - grant_ns;
         return is_silent ? drop(node, now_ns) : cancel(waiter, now_ns);
     }
-    // Nobody is ahead of this waiter, so it must not be refused a name that is free.
-    auto& [name, queue] = *waiter.queue;
-    const bool ends_slot = queue.slot_ends_ns != 0 && first_of(name) == &waiter;
-    if (ends_slot) {
-        queue.slot_ends_ns = now_ns;
-        changed_.insert(name);
-    }
-    if (ends_slot || holder_index == 0) {
+    if (holder_index == 0) {
         // A refusal names a holder. Soon there is one, or the waiter gets its turn.
         constexpr std::int64_t extension_ns = 10 * ns_per_ms;
         waiters_.modify(waiters_.iterator_to(waiter),
@@ -372,31 +334,13 @@ void WaitQueue::expire(const Waiter& waiter, const fsm::StateMachine& data, std:
     }
 }
 
-void WaitQueue::trim(Queues::iterator named) {
-    Queue& queue = named->second;
-    const bool is_idle = queue.waiter_count == 0 && queue.slot_arrived_ns;
-    if (!is_idle && queue.idle_position) {
-        idle_queues_.erase(*queue.idle_position);
-        queue.idle_position.reset();
-    } else if (is_idle && !queue.idle_position) {
-        queue.idle_position = idle_queues_.insert(idle_queues_.end(), named->first);
-    }
-    if (!is_idle && queue.waiter_count == 0) {
-        queues_.erase(named);
-    } else if (idle_queues_.size() > idle_queues_max) {
-        queues_.erase(queues_.find(idle_queues_.front()));
-        idle_queues_.pop_front();
-    }
-}
-
 std::int64_t WaitQueue::next_turn_ns() const {
     if (!changed_.empty() || !new_waiters_.empty()) {
         return next_turn::at_once;
     }
     return std::min(
-        {waiters_.empty() ? next_turn::never : waiters_.get<by_deadline>().begin()->deadline_ns,
-         slot_ends_.empty() ? next_turn::never : slot_ends_.begin()->first,
-         saved_positions_.next_expiry_ns()});
+        waiters_.empty() ? next_turn::never : waiters_.get<by_deadline>().begin()->deadline_ns,
+        saved_positions_.next_expiry_ns());
 }
 
 }  // namespace cairn::server

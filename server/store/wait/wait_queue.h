@@ -10,9 +10,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <list>
 #include <map>
-#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -40,14 +38,6 @@ class WaitQueue {
     static constexpr std::size_t waiters_max = 65'536;
     // The next waiter tries if the write of a granted one hasn't been applied after this time.
     static constexpr std::int64_t grant_ns = 1000 * ns_per_ms;
-    // A refused create that didn't wait leaves an open slot at the end of the queue. When that
-    // comes first, the name stays free for this long, so that clients which only watch it get in.
-    static constexpr std::int64_t open_slot_ns = 100 * ns_per_ms;
-    // A distant client comes too late for such a slot. After this many slots in a row that were
-    // unused, and followed by a refusal within long_slot_ns, the next one is long.
-    static constexpr int missed_slots_max = 2;
-    static constexpr std::int64_t long_slot_ns = 1000 * ns_per_ms;
-    static constexpr std::size_t idle_queues_max = 256;  // that have only an open slot
     static constexpr int counts_max = 1000;              // in one CountReply
 
     // What a node has yet to be sent.
@@ -70,8 +60,6 @@ class WaitQueue {
     // Removes all waiters without a message. Their keys keep their positions.
     void clear(std::int64_t now_ns);
 
-    // An entry with this command has failed its condition.
-    void on_refused(std::string_view command, std::int64_t now_ns);
     // An entry with this command has succeeded, and was not a replay.
     void on_succeeded(std::string_view command);
     void on_events(std::span<const fsm::Event> events);
@@ -100,11 +88,6 @@ class WaitQueue {
         std::uint64_t key_number = 0;   // of that grant
         fsm::Index holder_index = 0;    // the last value that it has seen; 0: none
         bool was_created = false;       // since advance()
-        std::optional<std::int64_t> slot_arrived_ns;
-        std::int64_t slot_ends_ns = 0;   // 0: the open slot hasn't come first yet
-        std::int64_t miss_until_ns = 0;  // a refusal before this time has missed the last slot
-        int missed_slots = 0;
-        std::optional<std::list<std::string_view>::iterator> idle_position;
     };
     using Queues = std::map<std::string, Queue, std::less<>>;
     using Id = std::pair<raft::NodeId, std::uint64_t>;
@@ -152,17 +135,13 @@ class WaitQueue {
     void grant_first(const Waiter& first, const fsm::StateMachine& data, std::int64_t now_ns);
     void grant(const Waiter& waiter, std::int64_t now_ns);
     void expire(const Waiter& waiter, const fsm::StateMachine& data, std::int64_t now_ns);
-    // Removes a queue that has nothing, and keeps the number of idle ones within its limit.
-    void trim(Queues::iterator named);
     v1::WaitNote::Reply& add_reply(const Id& id, v1::WaitNote::Reply::Kind kind);
 
     const raft::NodeId self_;
     Queues queues_;
     Waiters waiters_;
-    std::list<std::string_view> idle_queues_;     // the oldest first
     std::set<std::string, std::less<>> changed_;  // the names to advance
     std::vector<Id> new_waiters_;                 // their keys have to be looked up
-    std::set<std::pair<std::int64_t, std::string>> slot_ends_;
     std::map<fsm::TokenId, std::size_t> counts_by_sender_;  // none is 0
     SavedPositions saved_positions_;
     std::map<raft::NodeId, std::int64_t> heard_ns_;

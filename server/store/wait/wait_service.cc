@@ -98,12 +98,6 @@ void WaitService::on_peer_disconnected(raft::NodeId peer) {
     }
 }
 
-void WaitService::on_refused(const raft::Entry& entry, const fsm::Output& output) {
-    if (is_used_ && queue_node_ == self_ && !output.replayed) {
-        queue_.on_refused(entry.payload.view(), store_.clock.steady_ns());
-    }
-}
-
 void WaitService::follow_leader(std::int64_t now_ns) {
     const raft::NodeId leader = store_.core.leader_id();
     const raft::NodeId node = store_.host.without_wait_queue.contains(leader) ? self_ : leader;

@@ -53,10 +53,7 @@ class WaitService {
     void on_note(raft::NodeId from, const v1::PeerNote& note);
     void on_peer_disconnected(raft::NodeId peer);
     void on_applied(const raft::Entry& entry, const fsm::Output& output) {
-        if (output.status == fsm::Status::already_exists ||
-            output.status == fsm::Status::conflict) {
-            on_refused(entry, output);
-        } else if (queue_.size() != 0 && entry.kind == raft::EntryKind::command &&
+        if (queue_.size() != 0 && entry.kind == raft::EntryKind::command &&
                    output.status == fsm::Status::ok && !output.replayed) {
             queue_.on_succeeded(entry.payload.view());
         }
@@ -78,7 +75,6 @@ class WaitService {
     // Starts over if the term has changed, or the node that has the queue.
     void follow_leader(std::int64_t now_ns);
     void send_again();
-    void on_refused(const raft::Entry& entry, const fsm::Output& output);
     void receive(raft::NodeId from, const v1::WaitNote& note, std::int64_t now_ns);
     void end_hopeless_waits(std::int64_t now_ns);
     bool can_serve() const;

@@ -3,7 +3,6 @@ import contextlib
 import http.client
 import json
 import select
-import threading
 import time
 import uuid
 
@@ -116,32 +115,3 @@ class Queue:
 
 def final(response):
     return response.status not in (503, 504) and response
-
-
-def add_one(client, name, index):
-    """The work of a holder, who then releases the name. The counter loses an update if two holders overlap."""
-    count = int(expect(client.get(f"{name}-counter"), 200).json["value"])
-    expect(client.put(f"{name}-counter", str(count + 1)), 200)
-    expect(client.delete(name, {"If-Match": str(index)}), 200)
-
-
-@contextlib.contextmanager
-def busy_waiters(nodes, name, count=5):
-    """Workers that take the name again and again with `wait`, and add_one(). Yields their numbers of turns."""
-    def work(number):
-        with contextlib.closing(nodes[number % len(nodes)].client(90)) as client:
-            while not stopping.is_set():
-                created = client.put(name, "busy", create=True, query="?wait=60s", headers={"Idempotency-Key": new_key()})
-                add_one(client, name, expect(created, 201).json["index"])
-                turns[number] += 1
-
-    expect(nodes[0].client().put(f"{name}-counter", "0"), 201)
-    stopping, turns = threading.Event(), [0] * count
-    finishers = [harness.in_background(lambda number=number: work(number)) for number in range(count)]
-    try:
-        eventually(lambda: all(turns), "every worker has had a turn")
-        yield turns
-    finally:
-        stopping.set()
-        for finish in finishers:
-            finish()

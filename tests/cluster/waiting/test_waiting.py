@@ -7,7 +7,7 @@ import metrics
 from client import parse_time
 from stores import eventually, expect
 from stream_socket import Socket, text
-from waiters import Queue, Waiter, add_one, busy_waiters, new_key
+from waiters import Queue, Waiter, new_key
 from wire_format import field, fields
 
 SHORT = "50ms"
@@ -267,27 +267,6 @@ def test_waiting_writes_no_log_entry(make_cluster, name):
         depths = metrics.of(node)["cairn_queue_depth"]
         assert not any(depths.value(queue=f"writes_{kind}") for kind in ("queued", "committing", "forwarded", "held_bytes"))
     assert entries_of(lambda: queue.check_turns(*waiters)) == 2 * len(waiters), "a turn is one delete and one create"
-
-
-def test_creates_without_wait_get_their_turn(cluster, name):
-    """Clients of earlier releases create when they see a deletion."""
-    def acquire(node, client):
-        while (created := client.put(name, "old", create=True)).status != 201:
-            expect(created, 412)
-            with contextlib.closing(node.stream(f"/v1/watch/{name}")) as watch:
-                while watch.next(20 * harness.slowness)["value"] is not None:
-                    pass
-        return created.json["index"]
-
-    def work(node):
-        with contextlib.closing(node.client()) as client:
-            for _ in range(5):
-                add_one(client, name, acquire(node, client))
-
-    with busy_waiters(cluster.nodes, name) as turns:
-        for finish in [harness.in_background(lambda node=node: work(node)) for node in cluster.nodes[1:]]:
-            finish(30)
-    assert int(cluster.nodes[0].client().get(f"{name}-counter").json["value"]) == sum(turns) + 10
 
 
 def test_a_refused_create_that_never_returns_blocks_nobody(cluster, name):

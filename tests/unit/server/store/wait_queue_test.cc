@@ -28,9 +28,7 @@ struct QueueRig {
     fsm::Output apply(const std::string& command) {
         std::vector<fsm::Event> events;
         fsm::Output output = machine.apply(machine.applied_index() + 1, now_ns, command, events);
-        if (output.status == fsm::Status::already_exists) {
-            queue.on_refused(command, now_ns);
-        } else if (output.status == fsm::Status::ok && !output.replayed) {
+        if (output.status == fsm::Status::ok && !output.replayed) {
             queue.on_succeeded(command);
         }
         queue.on_events(events);
@@ -52,7 +50,6 @@ struct QueueRig {
         request.set_idempotency_fingerprint(7);
         request.set_left_ns(left_ns);
         request.set_sender(sender);
-        request.set_waited_ns(waited_ns);
         queue.on_note(from, note, ++now_ns);
     }
     void cancel(std::uint64_t id) {
@@ -79,7 +76,6 @@ struct QueueRig {
     }
 
     std::int64_t now_ns = ns_per_s;
-    std::int64_t waited_ns = 0;  // of each new waiter
     fsm::StateMachine machine;
     WaitQueue queue{1};
     Reply last;
@@ -88,7 +84,6 @@ struct QueueRig {
 TEST_CASE("wait queue: a waiter that loses races goes on, and a repetition finds its success") {
     for (const std::uint64_t lost_count : {std::uint64_t{1}, fsm::key_numbers_max - 1}) {
         QueueRig rig;
-        rig.waited_ns = ns_per_ms;  // so it stays ahead of the slot that its refusals leave
         for (std::uint64_t lost = 0; lost < lost_count; ++lost) {
             rig.enqueue(lost, "key");
             rig.release();
@@ -181,82 +176,6 @@ TEST_CASE("wait queue: an unused grant costs a silent node all its turns, and a 
         CHECK(rig.queue.outboxes()[2].has_dropped_all == is_silent);
         CHECK(rig.serve() == Ids{is_silent ? 3U : 2U});
     }
-}
-
-TEST_CASE("wait queue: refused creates leave one open slot, and another once that is used") {
-    QueueRig rig;
-    rig.enqueue(1, "before");
-    rig.apply(create_of("old 1"));
-    rig.enqueue(2, "after");
-    rig.apply(create_of("old 2"));
-    rig.release();
-    REQUIRE(rig.serve() == Ids{1});
-    rig.write_granted("before");
-    rig.release();
-    CHECK(rig.serve().empty());
-    CHECK(rig.serve(WaitQueue::open_slot_ns - 1).empty());
-    rig.apply(create_of("old 3"));
-    rig.serve();
-    rig.enqueue(3, "last");
-    rig.release();
-    REQUIRE(rig.serve() == Ids{2});
-    rig.write_granted("after");
-    rig.release();
-    CHECK(rig.serve().empty());
-    REQUIRE(rig.serve(WaitQueue::open_slot_ns) == Ids{3});
-    rig.write_granted("last");
-    rig.serve();
-    CHECK(rig.queue.next_turn_ns() == next_turn::never);
-}
-
-TEST_CASE("wait queue: a client that keeps missing the open slot gets a long one") {
-    for (const bool is_late : {false, true}) {
-        QueueRig rig;
-        rig.enqueue(100, "first waiter");
-        rig.cancel(100);
-        for (std::uint64_t round = 0; round <= WaitQueue::missed_slots_max; ++round) {
-            rig.now_ns += is_late ? WaitQueue::long_slot_ns : 0;
-            rig.apply(create_of("old " + std::to_string(round)));
-            rig.enqueue(round, std::to_string(round));
-            rig.enqueue(200 + round, "stays " + std::to_string(round), 2);
-            rig.release();
-            CHECK(rig.serve().empty());
-            const bool is_long = !is_late && round == WaitQueue::missed_slots_max;
-            if (is_long) {
-                CHECK(rig.serve(WaitQueue::long_slot_ns - WaitQueue::open_slot_ns).empty());
-            }
-            REQUIRE(rig.serve(WaitQueue::open_slot_ns) == Ids{round});
-            rig.write_granted(std::to_string(round));
-            rig.queue.drop(2, rig.now_ns);
-        }
-    }
-}
-
-TEST_CASE("wait queue: the first waiter gets a free name before its wait ends in an open slot") {
-    QueueRig rig;
-    rig.enqueue(1, "gone");
-    rig.cancel(1);
-    rig.apply(create_of("old"));
-    rig.release();
-    rig.serve();
-    rig.enqueue(2, "short", 1, ns_per_ms);
-    CHECK(rig.serve().empty());
-    CHECK(rig.serve(ns_per_ms) == Ids{2});
-}
-
-TEST_CASE("wait queue: only the newest names without waiters keep their open slots") {
-    QueueRig rig;
-    rig.enqueue(1, "key");
-    for (std::size_t number = 0; number <= WaitQueue::idle_queues_max; ++number) {
-        const std::string name = std::to_string(number);
-        rig.apply(create_of("holder " + name, name));
-        rig.apply(create_of("refused " + name, name));
-    }
-    rig.enqueue(2, "a", 1, ns_per_s, "0");
-    rig.enqueue(3, "b", 1, ns_per_s, "1");
-    rig.release("0");
-    rig.release("1");
-    CHECK(rig.serve() == Ids{2});
 }
 
 TEST_CASE("wait queue: it refuses waiters beyond its limit, and takes more once one has left") {
