@@ -76,7 +76,7 @@ missing_to_compile() {
         has "$program" || echo "$program"
     done
     for library in protobuf 'openssl >= 3.0' 'libnghttp2 >= 1.52' 'liburing >= 2.1' 'yaml-0.1 >= 0.2.5' \
-        spdlog nlohmann_json CLI11; do
+        zlib spdlog nlohmann_json CLI11; do
         pkg-config --exists "$library" 2>/dev/null || echo "the library $library, with its headers"
     done
     compiler=${compiler:-c++}

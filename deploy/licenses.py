@@ -14,6 +14,7 @@ DEBIAN_PACKAGES = {
     "Protocol Buffers": "libprotobuf-dev",
     "spdlog": "libspdlog-dev",
     "toml++": "libtomlplusplus-dev",
+    "zlib": "zlib1g-dev",
 }
 INTRODUCTION = """\
 Cairn contains the following libraries. It also contains parts of Boost (Boost

@@ -313,14 +313,6 @@ bool grows_tokens(std::string_view command) {
            (parsed.has_users() ? grows_users(parsed.users()) : parsed.tokens().revoke() == 0);
 }
 
-TokenId token_revoked_by(std::string_view command) {
-    server::v1::Command parsed;
-    return changes_tokens(command) &&
-                   parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))
-               ? parsed.tokens().revoke()
-               : 0;
-}
-
 bool needs_room(std::string_view command) {
     // Enough to compare, delete and read the longest name, but not for much padding.
     constexpr std::size_t plain_bytes_max = 3 * any_name_bytes_max + 1024 + comment_bytes_max;

@@ -69,8 +69,6 @@ bool is_etcd_command(std::string_view command);
 bool changes_tokens(std::string_view command);
 // Whether it is such a command, and makes the table take more memory.
 bool grows_tokens(std::string_view command);
-// The token that it revokes, or 0.
-TokenId token_revoked_by(std::string_view command);
 
 // `is_after_outage` counts only with an offset; see ClockStep in history.proto.
 void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,

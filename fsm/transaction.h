@@ -17,11 +17,6 @@ constexpr int small_transaction_operations_max = 128;  // before large_transacti
 // The node's own plans have a check beside each change.
 constexpr int planned_operations_max = 2 * transaction_operations_max;
 
-constexpr int transaction_operations_max_of(Version version) {
-    return version >= large_transactions_version ? transaction_operations_max
-                                                 : small_transaction_operations_max;
-}
-
 // The messages of transactions and streams have two fields for each name: a string, and bytes for a
 // name that isn't UTF-8. These functions use the right one.
 template <class Message>

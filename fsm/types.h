@@ -80,22 +80,20 @@ constexpr Version eviction_version = 16;
 constexpr Version erased_results_version = 17;
 constexpr Version ttl_events_version = 17;
 constexpr Version cluster_backup_version = 18;
-constexpr Version rejoin_version = 19;
 constexpr Version client_addresses_version = 20;
 constexpr Version large_txn_version = 20;
-constexpr Version tombstones_version = 21;
 constexpr Version retired_disks_version = 21;
 constexpr Version suspension_version = 21;
 constexpr Version extensions_version = 22;
 constexpr Version suspended_move_version = 22;
-constexpr Version checkpoints_version = 22;
 constexpr Version users_version = 22;
 constexpr Version bound_certificates_version = 23;
 constexpr Version certificate_owners_version = 24;
 constexpr Version large_transactions_version = 25;
 constexpr Version comments_version = 25;
-// The versions up to this one rise as soon as all members support them.
-constexpr Version last_undelayed_version = 20;
+// Nodes can replay all versions, but serve only from this one on. They raise older data to it at
+// once, and refuse peers that support less.
+constexpr Version oldest_served_version = 25;
 
 using Index = std::uint64_t;
 // Identifies a token or a user in commands, logs and lists; never 0. A token's is made from its

@@ -117,6 +117,7 @@ node_sources = history_sources + store_sources + files(
   'node/members/membership.cc',
   'node/members/store_members.cc',
   'node/members/upgrade_keeper.cc',
+  'node/migration/migrations.cc',
   'node/node_health.cc',
   'node/node_host.cc',
   'node/peers/leader_balancer.cc',

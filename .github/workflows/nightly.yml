@@ -30,11 +30,7 @@ jobs:
           - --nemesis 30m
           - --fuzz 30m
           - --mutants
-          - --upgrade 75b71f2
-          - --upgrade f36f946
-          - --upgrade e08be4e
-          - --upgrade 78c4762
-          - --upgrade f36a9cb
+          - --upgrade 59b16ae
     runs-on: ubuntu-24.04
     # Some tests create namespaces; without privileges, they are skipped.
     container: {image: 'debian:12', options: --privileged}

@@ -242,11 +242,6 @@ Refusal txn_fault(const TxnRequest& txn, int ops_max) {
     return fault == Refusal::none && has_duplicate(txn) ? Refusal::duplicate_key : fault;
 }
 
-Version version_of(const TxnRequest& txn) {
-    return size_or_part_fault(txn, txn_ops_default) == Refusal::none ? etcd_version
-                                                                     : large_txn_version;
-}
-
 bool only_reads(const TxnRequest& txn) {
     bool writes = false;
     for_each_request_op(txn,

@@ -49,8 +49,6 @@ void for_each_request_op(const etcdserverpb::TxnRequest& txn, const Use& use) {
 
 // Why no state allows it. The other functions are only for transactions without a fault.
 Refusal txn_fault(const etcdserverpb::TxnRequest& txn, int ops_max = txn_ops_default);
-// The first cluster version that can apply it.
-Version version_of(const etcdserverpb::TxnRequest& txn);
 
 bool only_reads(const etcdserverpb::TxnRequest& txn);
 bool has_put(const etcdserverpb::TxnRequest& txn);

@@ -20,9 +20,15 @@ std::string newer_version_text(Version version) {
            std::string(upgrade_advice);
 }
 
+SnapshotLoader SnapshotLoader::scanner() {
+    SnapshotLoader loader;
+    loader.only_scans_ = true;
+    return loader;
+}
+
 bool SnapshotLoader::feed(std::string_view bytes) {
     record_ = carried_;
-    while (failure_.text.empty()) {
+    while (failure_.text.empty() && !scanned_) {
         const std::size_t taken = std::min(bytes.size(), wanted_ - record_.size());
         if (carried_.empty()) {  // a record within `bytes` needs no copy
             record_ = {bytes.data() - record_.size(), record_.size() + taken};
@@ -416,6 +422,13 @@ void SnapshotLoader::on_tokens() {
         return fail("invalid access tokens");
     }
     digest_.add(bytes);
+    if (only_scans_) {
+        std::string& tail = scanned_.emplace(WithoutEvents{bytes_taken_, {}}).tail;
+        snapshot::append_oldest({header_.applied_index}, tail);
+        digest_.add(tail);
+        snapshot::append_footer({header_.values, header_.outcomes, digest_.value()}, tail);
+        return;
+    }
     machine_.tokens_ = std::make_shared<const TokenTable>(*std::move(tokens));
     tokens_left_ = false;
     wait_for_tag();
@@ -475,6 +488,9 @@ void SnapshotLoader::on_value() {
         if (past_.add(std::move(version))) {
             return fail("too many versions of a value");
         }
+    } else if (only_scans_) {
+        past_ = {};
+        values_ += is_deletion ? 0 : 1;
     } else if (is_deletion) {
         DeletedValue deleted{last_name_, std::move(version), std::exchange(past_, {})};
         if (!deleted.past.exists()) {
@@ -518,7 +534,7 @@ void SnapshotLoader::on_outcome() {
     if (const Value* const value = snapshot::value_of(output)) {
         digest_.add_part(*value->bytes);
     }
-    if (!machine_.kept_.restore(outcome_.entry_index, std::move(kept))) {
+    if (!only_scans_ && !machine_.kept_.restore(outcome_.entry_index, std::move(kept))) {
         return fail("repeated idempotency key, or too many results");
     }
     ++outcomes_;

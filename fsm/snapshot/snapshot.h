@@ -32,6 +32,16 @@ struct LoadFailure {
 
 class SnapshotLoader {
  public:
+    // The snapshot without its recent events is its first `head_bytes`, and then `tail`.
+    struct WithoutEvents {
+        std::uint64_t head_bytes = 0;
+        std::string tail;
+    };
+    // Returns a loader that keeps no values, and stops after the tokens with scanned() set. The
+    // snapshot must have at least transactions_version.
+    static SnapshotLoader scanner();
+    const std::optional<WithoutEvents>& scanned() const { return scanned_; }
+
     // The next part. False when this isn't a snapshot, now or at an earlier part: finish() says
     // why, and more parts change nothing.
     bool feed(std::string_view bytes);
@@ -120,6 +130,8 @@ class SnapshotLoader {
     Digest digest_;
     StateMachine machine_;
 
+    bool only_scans_ = false;
+    std::optional<WithoutEvents> scanned_;
     std::uint64_t bytes_taken_ = 0;
     LoadFailure failure_;  // its text is empty while there is none
 };

@@ -273,7 +273,7 @@ bool means_other_data(HandshakeReason reason) {
 
 std::string too_old_text(NodeId node, ClusterVersion supported, ClusterVersion needed) {
     return fmt::format(
-        "node {} supports cluster version {}, but this cluster uses version {}; upgrade Cairn on "
+        "node {} supports cluster version {}, but its peer needs version {}; upgrade Cairn on "
         "node {}",
         node, supported, needed, node);
 }

@@ -333,7 +333,7 @@ void HttpSession::log(const HttpRequest& http, const Context& context, bool is_c
                  .bytes = http.method == "HEAD" ? 0 : bytes,
                  .duration_ns = duration_ns,
                  .request_id = id},
-                response.problem ? std::optional(response.problem->code) : std::nullopt);
+                response.problem ? std::optional(response.problem->problem.code()) : std::nullopt);
 }
 
 void HttpSession::become_stream(HttpResponse response) {

@@ -25,7 +25,6 @@ StoreSetup ClusterMetadata::setup_of(fsm::StoreId store, const raft::CoreOptions
         setup.replica.disk_history.archive.file.directory =
             store_directory_of(options.disk.directory->path(), store) + "/history";
     }
-    // The group of the metadata also has members of releases that know no stores.
     if (store == group()) {
         view.node = core.id;
         view.cluster_id = options.cluster_id;
@@ -71,7 +70,7 @@ std::vector<const fsm::StoreEntry*> ClusterMetadata::published() const {
 BackupAge ClusterMetadata::backup_age(fsm::StoreId store, std::int64_t own_utc_ns) const {
     const std::optional<std::int64_t> saved_ns = catalog()->backup_time_ns(store);
     if (!saved_ns) {
-        return {.is_known = version() >= fsm::cluster_backup_version && replica_.has_caught_up()};
+        return {.is_known = replica_.has_caught_up()};
     }
     const std::int64_t cluster_ns = replica_.reads().now_utc_ns();
     // A time that a wrong clock has put into the future must not count as fresh.

@@ -47,7 +47,7 @@ class ClusterMetadata {
     fsm::Version version() const { return replica_.summary().version(); }
     bool has_caught_up() const { return replica_.has_caught_up(); }
     // Whether the cluster has neither a version nor data yet.
-    bool is_new() const { return version() == 1 && replica_.sizes().usage.values == 0; }
+    bool is_new() const { return replica_.versions().is_new(); }
     // The limit for the data is for all stores together.
     const fsm::Limits& limits() const { return replica_.summary().limits(); }
     fsm::Limits limits_of(const fsm::StoreEntry& store) const;
@@ -68,7 +68,7 @@ class ClusterMetadata {
     // `own_utc_ns` is this node's clock, which counts while the cluster has no leader.
     BackupAge backup_age(fsm::StoreId store, std::int64_t own_utc_ns) const;
 
-    bool may_propose() const { return replica_.may_propose(); }
+    bool may_propose() const { return replica_.is_served() && replica_.may_propose(); }
     // Appends it to the log of this leader, so that no later leader gets it. False if that is full.
     bool propose(const v1::StoreCommand& command, std::int64_t steady_ns);
     // A restart begins with the metadata as it was at snapshot_index().

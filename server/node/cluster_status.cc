@@ -127,8 +127,8 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         heard_ns = std::max(heard_ns, link->heard_ns);
     }
     if (const LinkProbe::Report* const report = peers_.links.report_of(id, steady_ns_);
-        report != nullptr && report->problem_bits) {
-        member.problems = NodeProblems::of_kind_bits(*report->problem_bits);
+        report != nullptr) {
+        member.problems = NodeProblems::of_kind_bits(report->problem_bits);
     }
     const std::span<const raft::Progress> progress = core.progress();
     if (const auto found = std::ranges::find(progress, id, &raft::Progress::id);

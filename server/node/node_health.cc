@@ -48,7 +48,6 @@ void NodeHealth::tick(std::int64_t now_ns) {
     node_.state.disk_fault = has_ready_peer_ && !disk.all().empty() ? disk.all()[0].detail : "";
 }
 
-// An earlier release reports only its disk.
 bool NodeHealth::may_be_ready(raft::NodeId member) const {
     const LinkProbe::Report* const report = links_.report_of(member, now_ns_);
     return report == nullptr
@@ -119,6 +118,9 @@ void NodeHealth::add_own_faults(const Replica& store, NodeProblems& problems) co
         problems.add_unready(ProblemKind::catching_up, "This node is loading a snapshot.");
     }
     add_disk_faults(problems);
+    if (store.versions().has_old_data()) {
+        problems.add_unready(ProblemKind::old_data);
+    }
     if (is_unheard(store)) {
         problems.add_unready(ProblemKind::no_leader);
     }
@@ -179,11 +181,14 @@ void NodeHealth::add_other_stores(bool is_catching_up, NodeProblems& problems) c
         if (replica.is_damaged()) {
             problems.add_warning(ProblemKind::store_damaged);
         }
+        if (replica.versions().has_old_data()) {
+            problems.add({.kind = ProblemKind::old_data, .makes_unready = is_catching_up});
+        }
         leaderless += stores_.fails_to_elect(replica) ? 1 : 0;
     }
-    if (is_catching_up) {
+    if (is_catching_up && !problems.has(ProblemKind::old_data)) {
         problems.add_unready(ProblemKind::catching_up);
-    } else if (is_about_to_begin()) {
+    } else if (node_.metadata.is_new()) {
         problems.add_unready(ProblemKind::catching_up, "The new cluster is setting its limits.");
     }
     if (leaderless > 0) {
@@ -211,14 +216,6 @@ void NodeHealth::add_unreachable_members(NodeProblems& problems) const {
                              fmt::format("This node and node{} {} can't reach each other.",
                                          members.size() == 1 ? "" : "s", fmt::join(members, ", ")));
     }
-}
-
-// Whether this is a new cluster that is about to set its limits.
-bool NodeHealth::is_about_to_begin() const {
-    return node_.metadata.is_new() && node_.options.supported_version >= fsm::limits_version &&
-           std::ranges::all_of(
-               node_.metadata.core().configuration().members(),
-               [&](raft::NodeId member) { return members_.limits.of(member) != nullptr; });
 }
 
 std::uint64_t NodeHealth::lag_entries() const {

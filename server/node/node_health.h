@@ -50,7 +50,6 @@ class NodeHealth {
                                NodeProblems& problems) const;
     void add_other_stores(bool is_catching_up, NodeProblems& problems) const;
     void add_unreachable_members(NodeProblems& problems) const;
-    bool is_about_to_begin() const;
     bool has_just_started() const { return now_ns_ - started_ns_ <= LinkProbe::silence_ns; }
     bool may_be_ready(raft::NodeId member) const;
     bool is_unheard_by(raft::NodeId member) const;

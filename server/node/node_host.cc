@@ -64,6 +64,7 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       health_(context_, peers_.heartbeat),
       procedures_(node_.request_turn),
       catalog_(context_, health_, peers_, resources_.history_space, procedures_),
+      migrations_(catalog_.parts, follower_.certificates()),
       members_(
           catalog_.parts, [this] { return cluster_status(); }, steady_ns_),
       node_health_(context_, health_, resources_.disk, peers_.links, members_, steady_ns_) {
@@ -196,8 +197,8 @@ void NodeHost::ping_members() {
                              .has_blocked_write = resources_.blocked_writes.has_any(steady_ns_),
                              .started_utc_ns = started_utc_ns_};
     node_health_.describe(report);
-    peers_.links.tick(core.configuration().members(), core.log().stable_index(), steady_ns_, report,
-                      quorum_versions_bytes_max());
+    peers_.links.tick(core.configuration().members(), core.log().stable_index(), steady_ns_,
+                      report);
 }
 
 std::uint64_t NodeHost::quorum_versions_bytes_max() const {
@@ -296,7 +297,7 @@ void NodeHost::tend_stores() {
     health_.tick(steady_ns_);
     catalog_.creator.tick();
     catalog_.admin.tick();
-    catalog_.access.tick(follower_.certificates());
+    migrations_.tick();
     if (leads_any_) {
         follow_members(stores_, metadata_, steady_ns_);
     }
@@ -374,7 +375,7 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
         return;
     }
     if (note_.has_ping()) {
-        on_ping(from, note_.ping());
+        peers_.links.on_ping(from, note_.ping(), node_.clock.steady_ns());
     } else if (note_.has_pong()) {
         peers_.links.on_pong(from, note_.pong(), node_.clock.steady_ns());
     } else if (note_.has_heartbeat()) {
@@ -401,15 +402,6 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
         }
         stores_.note_due(*store);
         store->replica()->on_note(from, note_);
-    }
-}
-
-void NodeHost::on_ping(raft::NodeId from, const v1::Ping& ping) {
-    peers_.links.on_ping(from, ping, node_.clock.steady_ns());
-    const bool has_changed = ping.has_wait_queue() ? state_.without_wait_queue.erase(from) != 0
-                                                   : state_.without_wait_queue.insert(from).second;
-    if (has_changed) {
-        stores_.for_each([](Replica& replica) { replica.request_turn(); });
     }
 }
 

@@ -14,6 +14,7 @@
 #include "server/node/catalog/catalog_follower.h"
 #include "server/node/catalog/node_catalog.h"
 #include "server/node/members/node_members.h"
+#include "server/node/migration/migrations.h"
 #include "server/node/node_health.h"
 #include "server/node/peers/node_peers.h"
 #include "server/node/resources/node_resources.h"
@@ -104,7 +105,6 @@ class NodeHost final : public raft::TransportReceiver {
 
     void watch_disks();
     void ping_members();
-    void on_ping(raft::NodeId from, const v1::Ping& ping);
     void share_disk_space();
     std::uint64_t quorum_versions_bytes_max() const;
     void report_receiving();
@@ -133,6 +133,7 @@ class NodeHost final : public raft::TransportReceiver {
     StoreHealth health_;
     Procedures procedures_;
     NodeCatalog catalog_;
+    Migrations migrations_;
     NodeMembers members_;
     NodeHealth node_health_;
 

@@ -193,7 +193,8 @@ bool StoreHealth::is_voter(raft::NodeId member, std::uint64_t disk_id) const {
 bool StoreHealth::have_all_caught_up() const {
     return std::ranges::all_of(node_.metadata.published(), [this](const fsm::StoreEntry* store) {
         const Replica* const replica = node_.stores.replica_of(store->id);
-        return (replica != nullptr && replica->has_caught_up()) || is_lost(store->id);
+        return (replica != nullptr && replica->has_caught_up() && replica->is_served()) ||
+               is_lost(store->id);
     });
 }
 

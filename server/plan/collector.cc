@@ -46,12 +46,6 @@ std::size_t json_bytes(const std::optional<Value>& value) {
 
 }  // namespace
 
-bool Collector::needs_own_check(const Item& item) const {
-    return !is_large_allowed_ && item.wanted &&
-           content_bytes(item.now) >
-               fsm::returned_bytes_max / fsm::small_transaction_operations_max;
-}
-
 bool Collector::add(Item item) {
     const std::size_t name_bytes = item.name.size() + item.source.size();
     const bool is_change = item.change_count() != 0;
@@ -88,7 +82,7 @@ bool Collector::add(Item item) {
         item.now.reset();
         item.wanted.reset();
     }
-    if (item.now && !needs_own_check(item)) {
+    if (item.now) {
         item.now->bytes = nullptr;
     }
     if (item.kind == Item::Kind::conflict) {
@@ -110,22 +104,17 @@ void Collector::list(Item item) {
 
 void Collector::count_change(const Item& item) {
     constexpr std::size_t operation_bytes = 24;
-    const std::size_t operations =
-        1U + (item.source.empty() ? 0 : 1) + (needs_own_check(item) ? 1 : 0);
+    const std::size_t operations = 1U + (item.source.empty() ? 0 : 1);
     change_count += item.change_count();
-    operation_count_ += operations;
     written_bytes += operations * operation_bytes + item.name.size() + item.source.size() +
                      (item.kind == Item::Kind::change ? content_bytes(item.wanted) : 0);
-    is_too_large =
-        written_bytes > body_bytes_max_ ||
-        (is_large_allowed_
-             ? std::cmp_greater(change_count, fsm::transaction_operations_max)
-             : std::cmp_greater(operation_count_, fsm::small_transaction_operations_max));
+    is_too_large = written_bytes > body_bytes_max_ ||
+                   std::cmp_greater(change_count, fsm::transaction_operations_max);
 }
 
 server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
     server::v1::Transaction transaction;
-    transaction.set_omits_prev_values(is_large_allowed_);
+    transaction.set_omits_prev_values(true);
     for (Item& item : result.items) {
         if (item.change_count() != 0) {
             add_operations(item, now_ns, transaction);
@@ -152,13 +141,12 @@ void Collector::add_operations(const Item& item, std::int64_t now_ns,
         }
     };
     const bool is_put = item.kind == Item::Kind::change && item.wanted;
-    if (!is_put || needs_own_check(item)) {
+    if (!is_put) {
         add(item.name, item.now->index, !item.wanted);
-    }
-    if (is_put) {
+    } else {
         server::Put put{.name = item.name, .value = std::string(*item.wanted->bytes)};
         put.create = !item.now;
-        if (item.now && !needs_own_check(item)) {
+        if (item.now) {
             put.prev_index = item.now->index;
         }
         if (item.wanted->expire_ns != 0) {

@@ -12,10 +12,8 @@ namespace cairn::plan {
 
 class Collector {
  public:
-    Collector(bool is_dry_run, fsm::Version version, std::size_t body_bytes_max)
-        : is_dry_run_(is_dry_run),
-          is_large_allowed_(version >= fsm::large_transactions_version),
-          body_bytes_max_(body_bytes_max) {}
+    Collector(bool is_dry_run, std::size_t body_bytes_max)
+        : is_dry_run_(is_dry_run), body_bytes_max_(body_bytes_max) {}
 
     // It is the planner's Sink.
     bool add(Item item);
@@ -30,17 +28,13 @@ class Collector {
     bool is_too_large = false;  // for one transaction
 
  private:
-    // Before its version, a put with a condition returns the old value, and results are limited.
-    bool needs_own_check(const Item& item) const;
     void count_change(const Item& item);
     void list(Item item);
     void add_operations(const Item& item, std::int64_t now_ns,
                         server::v1::Transaction& transaction) const;
 
     const bool is_dry_run_;
-    const bool is_large_allowed_;
     const std::size_t body_bytes_max_;
-    std::size_t operation_count_ = 0;
     std::size_t conflict_count_ = 0;
     std::size_t conflict_bytes_ = 0;  // as JSON, like the next one
     std::size_t skip_bytes_ = 0;

@@ -31,12 +31,12 @@ Problem changed_since(std::string_view name, std::string_view moment) {
 class PlanRun {
  public:
     PlanRun(server::Service& service, server::Context& context, PlanCall& call,
-            const server::Served& present, fsm::Version version)
+            const server::Served& present)
         : service_(service),
           context_(context),
           call_(call),
           present_(present),
-          collector_(call.is_dry_run, version, service.options().body_bytes_max()),
+          collector_(call.is_dry_run, service.options().body_bytes_max()),
           reads_(service, context, present.index,
                  [this] { return planning_.held_bytes + collector_.held_bytes; }) {}
 
@@ -300,7 +300,7 @@ Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& c
     present.now_utc_ns =
         present.now_utc_ns != 0 ? present.now_utc_ns : server::system_clock().utc_ns();
     context.receipt = {};
-    PlanRun run(service, context, call, present, kept->version);
+    PlanRun run(service, context, call, present);
     if (!kept->output) {
         Result<PlanResult> result = co_await run.run();
         // A first request with the key was still under way, and may have had another plan.
@@ -308,7 +308,7 @@ Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& c
             co_return result;
         }
         const server::Receipt receipt = context.receipt;
-        PlanRun again(service, context, call, {.index = result->index}, kept->version);
+        PlanRun again(service, context, call, {.index = result->index});
         PlanResult replayed = co_await again.replay(result->index);
         context.receipt = receipt;
         co_return replayed;

@@ -1,5 +1,5 @@
 // Plans an undo, a revert, a copy or a rename. It is the only place with their rules: the node runs
-// it for the API, and the command line for older nodes and for plans beyond the node's memory.
+// it for the API, and the command line for plans beyond the node's memory.
 //
 // It has no I/O and no clock, and runs on any thread, one at a time. Arguments by reference must
 // outlive a procedure. An exception of Reads or of the sink reaches the code that has resumed the

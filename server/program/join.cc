@@ -33,11 +33,6 @@ std::string problem_detail(const HttpReply& attempt) {
                       : "HTTP status " + std::to_string(attempt.status);
 }
 
-// A standby node before version 22 identifies itself only in the text of its error.
-bool is_from_standby(const HttpReply& reply) {
-    return reply.is_standby || problem_detail(reply).starts_with(standby_status_prefix);
-}
-
 AdmissionReply failed_admission(const HttpReply& reply) {
     using Kind = AdmissionReply::Kind;
     Kind kind = Kind::rejected;
@@ -45,10 +40,10 @@ AdmissionReply failed_admission(const HttpReply& reply) {
         kind = reply.is_final ? Kind::rejected : Kind::no_response;
     } else if (reply.status == 401 || reply.status == 403) {
         kind = Kind::unauthorized;
-    } else if ((reply.status == 503 || reply.status == 504) && !is_from_standby(reply)) {
+    } else if ((reply.status == 503 || reply.status == 504) && !reply.is_standby) {
         kind = Kind::no_majority;
     } else if (reply.status >= 500 || reply.status == 408 || reply.status == 429 ||
-               is_from_standby(reply)) {
+               reply.is_standby) {
         kind = Kind::no_response;
     }
     return {kind, problem_detail(reply)};
@@ -71,13 +66,10 @@ AdmissionReply read_admission(const std::string& body, const LifeSettings& setti
         return member["disk_id"] == hexadecimal(settings.disk_id);
     };
     if (std::none_of(cluster["members"].begin(), cluster["members"].end(), is_self)) {
-        return {Kind::rejected,
-                "The cluster has not recorded this node yet; its leader may need an upgrade."};
+        return {Kind::rejected, "The cluster has not recorded this node yet."};
     }
     if (cluster["rejoins"].is_number_unsigned()) {
         identity.rejoins = cluster["rejoins"].get<std::uint64_t>();
-    } else {  // before fsm::rejoin_version, members that lag accept only a repaired node
-        identity.replaced_disk_id = settings.disk_id;
     }
     return {Kind::admitted, {}, identity};
 }
@@ -135,7 +127,7 @@ JoinStatus get_join_status(HttpClient& client, const Endpoint& address) {
                 reply.failure};
     }
     nlohmann::json json = nlohmann::json::parse(reply.body, nullptr, false);
-    if (!json.is_object() || is_from_standby(reply)) {
+    if (!json.is_object() || reply.is_standby) {
         return {Kind::nothing, "no member of a cluster is at this address"};
     }
     if (reply.status == 503 || json["term"] == 0) {

@@ -46,7 +46,6 @@ HttpResponse respond_in_standby(const HttpRequest& request, const StandbyOptions
                                 const Presence& presence, const std::string& admin_token_hash,
                                 Inbox& inbox) {
     if (const auto refused = host_refusal(request, options.allowed_hosts)) {
-        // Without the prefix, an older node with --join would take this one for a member.
         return Problem{Reason::host_not_allowed,
                        fmt::format("{} {}", standby_status_prefix, *refused)};
     }

@@ -89,9 +89,7 @@ Result<Write> query_of(ChangeCertificate& call, const Terms& terms) {
     if (!call.releases) {
         store.mutable_certificates()->add_ids(fsm::BoundCertificates::id_of(call.name));
     }
-    return Write{.command = command.SerializeAsString(),
-                 .needed_version = fsm::certificate_owners_version,
-                 .spans_stores = true};
+    return Write{.command = command.SerializeAsString(), .spans_stores = true};
 }
 
 Claim claim_of(const ChangeCertificate& call) {

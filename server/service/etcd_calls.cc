@@ -104,7 +104,6 @@ Result<Write> query_of(WriteEtcd& call, const Terms& terms) {
         return std::move(*problem);
     }
     return Write{.command = call.command->SerializeAsString(),
-                 .needed_version = fsm::version_of(txn),
                  .repeat = call.command->etcd().has_renew_lease() ? WriteRepeat::until_leader
                                                                   : WriteRepeat::never};
 }

@@ -59,7 +59,7 @@ Result<ListChanges::Answer> result_of(const FindChanges& call, ListChanges::Answ
 }
 
 Result<Write> query_of(Forget& call, const Terms& /*terms*/) {
-    Write write{.needed_version = fsm::history_version};
+    Write write;
     fsm::encode_forget(call.index, write.command);
     return write;
 }

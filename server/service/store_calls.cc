@@ -104,8 +104,7 @@ Result<Write> query_of(ConfirmBackups& call, const Terms& terms) {
         }
     }
     call.confirmed = saved.backups_size();
-    return Write{.command = command.SerializeAsString(),
-                 .needed_version = fsm::cluster_backup_version};
+    return Write{.command = command.SerializeAsString()};
 }
 
 Claim claim_of(const ConfirmBackups& /*call*/) {

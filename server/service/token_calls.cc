@@ -20,13 +20,13 @@ NewToken with_secret(fsm::Token token) {
 }
 
 Write creation_of(std::span<const fsm::Token> tokens) {
-    Write write{.needed_version = fsm::tokens_version};
+    Write write;
     fsm::encode_create_tokens(tokens, write.command);
     return write;
 }
 
 Write revocation_of(fsm::TokenId id) {
-    Write write{.needed_version = fsm::tokens_version, .spans_stores = true};
+    Write write{.spans_stores = true};
     fsm::encode_revoke_token(id, write.command);
     return write;
 }
@@ -107,9 +107,6 @@ Result<Write> query_of(CreateToken& call, const Terms& terms) {
     // A user that has just become an administrator must not bind a name without the checks.
     write.spans_stores =
         terms.caller.is_cluster_administrator() || !call.wanted.token.certificate.empty();
-    // A cluster with an earlier version would refuse a grant, or create it without its limit.
-    write.needed_version =
-        std::max(write.needed_version, fsm::version_of_grants(call.wanted.token));
     return write;
 }
 

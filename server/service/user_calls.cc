@@ -114,7 +114,6 @@ Result<Write> query_of(WriteUsers& call, const Terms& terms) {
     *command.mutable_users() = change;
     return Write{
         .command = command.SerializeAsString(),
-        .needed_version = fsm::users_version,
         .spans_stores = !call.sign_in_store && terms.caller.store_id() == fsm::default_store_id};
 }
 

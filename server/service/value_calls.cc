@@ -174,8 +174,7 @@ Result<Write> query_of(Put& put, const Terms& terms) {
     if (auto problem = check_value_size(put.value.size(), terms)) {
         return std::move(*problem);
     }
-    const fsm::Version version = fsm::version_of_name(put.name);
-    return encode_write(put.guard, version, [&](std::string& out, const auto& idempotency) {
+    return encode_write(put.guard, [&](std::string& out, const auto& idempotency) {
         if (put.prev_index) {
             fsm::encode_update(put.name, put.value, put.ttl_ns, *put.prev_index, out, idempotency);
         } else {
@@ -241,8 +240,7 @@ Result<Write> query_of(Delete& remove, const Terms& /*terms*/) {
     if (!is_name(remove.name, false)) {
         return invalid(name_rule);
     }
-    const fsm::Version version = fsm::version_of_name(remove.name);
-    return encode_write(remove.guard, version, [&](std::string& out, const auto& idempotency) {
+    return encode_write(remove.guard, [&](std::string& out, const auto& idempotency) {
         fsm::encode_delete(remove.name, remove.prev_index, out, idempotency);
     });
 }
@@ -362,8 +360,7 @@ Result<Write> query_of(WriteInput& call, const Terms& terms) {
         return std::move(*problem);
     }
     const std::string bytes = input.SerializeAsString();
-    const fsm::Version version = fsm::version_of_name(call.name);
-    return encode_write(call.guard, version, [&](std::string& out, const auto& idempotency) {
+    return encode_write(call.guard, [&](std::string& out, const auto& idempotency) {
         fsm::encode_input(call.name, bytes, out, idempotency);
     });
 }

@@ -122,7 +122,6 @@ std::optional<Problem> add_comment(const Guard& guard, Write& write) {
     std::optional<Problem> problem = check_comment(guard.comment);
     if (!problem) {
         fsm::append_comment(guard.comment, write.command);
-        write.needed_version = std::max(write.needed_version, fsm::comments_version);
     }
     return problem;
 }
@@ -148,11 +147,9 @@ Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guar
         !fault.empty()) {
         return invalid(fault);
     }
-    const fsm::Version version = fsm::version_needed(transaction);
-    Result<Write> write =
-        encode_write(guard, version, [&](std::string& out, const auto& idempotency) {
-            fsm::encode_transaction(transaction, out, idempotency);
-        });
+    Result<Write> write = encode_write(guard, [&](std::string& out, const auto& idempotency) {
+        fsm::encode_transaction(transaction, out, idempotency);
+    });
     if (write) {
         write->only_reads = fsm::only_reads(transaction);
     }

@@ -23,13 +23,13 @@ std::uint64_t request_fingerprint(std::string_view command, bool is_conditional)
 // Adds the guard's comment to a complete command.
 std::optional<Problem> add_comment(const Guard& guard, Write& write);
 
-// `encode(out, idempotency)` appends the command. See Write::needed_version.
+// `encode(out, idempotency)` appends the command.
 template <class Encode>
-Result<Write> encode_write(const Guard& guard, fsm::Version needed_version, const Encode& encode) {
+Result<Write> encode_write(const Guard& guard, const Encode& encode) {
     if (auto problem = check_idempotency_key(guard)) {
         return std::move(*problem);
     }
-    Write write{.needed_version = needed_version};
+    Write write;
     if (!guard.fingerprint || !guard.idempotency_key) {
         encode(write.command, fsm::Idempotency{});
     }

@@ -5,7 +5,6 @@
 
 namespace cairn::server {
 
-// Earlier releases read only the first line.
 std::string join_request_text(const Endpoint& member, bool stays_learner) {
     return member.url() + (stays_learner ? "\nlearner\n" : "\n");
 }

@@ -84,9 +84,6 @@ struct CreateStore {
     std::optional<fsm::StoreMove> move = {};  // the store is its copy, and begins suspended
     // Changes nothing, and only checks whether a store of this size could be restored.
     std::optional<std::uint64_t> dry_run_bytes = {};
-    // The client can't read a legacy_store_name(), so it hasn't checked that the file is the right
-    // one.
-    bool is_from_old_command_line = false;
 
     using Answer = StoreOutcome;
 };

@@ -1,12 +1,10 @@
-// The reads of the etcd API; see queries.h. They fail with Failure::unsupported before cluster
-// version 10. Plain values, for any thread.
+// The reads of the etcd API; see queries.h. Plain values, for any thread.
 #pragma once
 
 #include <compare>
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "fsm/etcd/leases.h"
@@ -14,10 +12,6 @@
 #include "server/store/queries.h"
 
 namespace cairn::server {
-
-inline constexpr std::string_view no_etcd_yet =
-    "The etcd API, its names and tokens for certificates are not available yet: every member must "
-    "run a version of Cairn that supports them, and must have connected to the leader once.";
 
 // Even a local one sees the writes that this node has answered, while it has a leader.
 struct ReadRanges {

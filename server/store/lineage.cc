@@ -29,13 +29,9 @@ bool has_quorum_without(const raft::Core& core, const std::vector<raft::NodeId>&
 Lineage::Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options)
     : node_(node), transport_(transport), options_(options) {}
 
-// Only this release and later ones restore clusters that way, so those needn't wait for the
-// version.
-void Lineage::turn(fsm::Version version, std::int64_t steady_ns) {
+void Lineage::turn(std::int64_t steady_ns) {
     const raft::Core& core = node_.core();
-    const bool all_can_read =
-        version >= founding_version || core.configuration().inherited_index != 0;
-    if (core.configuration().founding_id != 0 || options_.founding_id == 0 || !all_can_read ||
+    if (core.configuration().founding_id != 0 || options_.founding_id == 0 ||
         core.may_change_configuration() != raft::ChangeError::none) {
         return;
     }

@@ -10,15 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "fsm/types.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 #include "server/store/next_turn.h"
 
 namespace cairn::server {
-
-// From this cluster version on, all members can read a configuration with a founding id.
-inline constexpr fsm::Version founding_version = 7;
 
 struct LineageOptions {
     // Random. It becomes the cluster's if this node leads while there is none. 0: never (tests).
@@ -29,8 +25,8 @@ class Lineage {
  public:
     Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options);
 
-    // After the turn's entries have been applied. `version` is the state machine's.
-    void turn(fsm::Version version, std::int64_t steady_ns);
+    // After the turn's entries have been applied.
+    void turn(std::int64_t steady_ns);
     // Before the core's tick.
     void tick(std::int64_t steady_ns, std::int64_t utc_ns);
     // See raft::TransportReceiver. This node then doesn't lead until the claims stop.
@@ -41,7 +37,7 @@ class Lineage {
 
     // The committed one; 0: none yet.
     std::uint64_t founding_id() const { return node_.core().committed_configuration().founding_id; }
-    // What to save. None without a founding id, so that an upgrade can still be undone.
+    // What to save. None without a founding id.
     raft::CommittedEntry committed() const;
     // If this node can't serve because other members have other data: what happened and what to do,
     // in sentences. Otherwise empty.

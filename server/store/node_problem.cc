@@ -57,6 +57,10 @@ constexpr ProblemTexts problem_texts[] = {
      "This node lacks the space for the recent history of a store.",
      "Enlarge its disk or raise --history-bytes."},
     {ProblemKind::behind, "behind", "This node lags behind the leader.", ""},
+    {ProblemKind::old_data, "old_data",
+     "The data is from an earlier release, and isn't served until its cluster version has risen.",
+     "Start all members with this release. If the others run the last release, you can run cairn "
+     "upgrade finish instead."},
 };
 static_assert(is_indexed_by(problem_texts, &ProblemTexts::kind, problem_kind_count));
 
@@ -72,6 +76,10 @@ std::uint64_t bit_of(ProblemKind kind) {
 
 std::string_view name_of(ProblemKind kind) {
     return texts_of(kind).name;
+}
+
+std::string_view usual_detail_of(ProblemKind kind) {
+    return texts_of(kind).usual_detail;
 }
 
 std::string_view advice_for(ProblemKind kind) {

@@ -33,9 +33,11 @@ enum class ProblemKind : std::uint8_t {
     store_no_leader,
     history_short,
     behind,
+    old_data,
 };
 
-inline constexpr std::size_t problem_kind_count = static_cast<std::size_t>(ProblemKind::behind) + 1;
+inline constexpr std::size_t problem_kind_count =
+    static_cast<std::size_t>(ProblemKind::old_data) + 1;
 
 // The log and the list of problems warn this long before a certificate expires.
 inline constexpr std::int64_t certificate_warning_s = std::int64_t{21} * 86'400;
@@ -47,6 +49,7 @@ struct NodeProblem {
 };
 
 std::string_view name_of(ProblemKind kind);
+std::string_view usual_detail_of(ProblemKind kind);
 // Returns what an operator must do. It is empty if the problem is intended, or passes without help.
 std::string_view advice_for(ProblemKind kind);
 

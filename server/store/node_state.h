@@ -102,8 +102,6 @@ struct NodeState {
     std::vector<raft::NodeId> unhealthy;
     std::vector<raft::NodeId> on_probation;  // see server/node/peers/leader_balancer.h
 
-    std::set<raft::NodeId> without_wait_queue;  // members that run an earlier release
-
     // For quiescent stores, see server/node/peers/quiescence.h.
     std::map<raft::NodeId, int> silent_ticks;  // since each member's last heartbeat
     // Quiescent stores have all entries that were committed at this steady time.

@@ -48,9 +48,8 @@ enum class WriteRepeat : std::uint8_t {
 // for it.
 struct Write {
     std::string command;  // a serialized cairn.server.v1.Command
-    // The first cluster version that has all it uses; 0: any. fsm::tokens_version marks the
-    // commands that create or revoke tokens.
-    fsm::Version needed_version = 0;
+    // The first cluster version that has all it uses.
+    fsm::Version needed_version = fsm::oldest_served_version;
     // A transaction of gets and checks. It is answered like a linearizable read, without the log.
     bool only_reads = false;
     // A change of tokens that may concern other stores; see server/node/catalog/cluster_access.h.
@@ -169,7 +168,6 @@ struct GetOutcome {
 
     struct Answer {
         std::optional<fsm::Output> output;  // what a write with that key would get, as a replay
-        fsm::Version version = 0;
     };
 };
 
@@ -218,13 +216,13 @@ struct MemberStatus {
     std::optional<std::uint64_t> max_data_bytes;  // its own limit, if it has told this node
     std::string disk_problem;                     // "full" or "failing"; empty: none is known
     bool is_catching_up = false;                  // in some store, since its start
-    // As another member has last reported them. None: it is silent, or runs an earlier release.
+    // As another member has last reported them. None: it is silent.
     std::optional<NodeProblems> problems;
 };
 
 // The age of the newest backup of a store that a client has confirmed.
 struct BackupAge {
-    bool is_known = false;  // not while this node catches up, or before cluster version 18
+    bool is_known = false;                     // not while this node catches up
     std::optional<std::int64_t> seconds = {};  // none: never, or not known
 };
 

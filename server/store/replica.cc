@@ -135,6 +135,13 @@ void Replica::admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel)
     } else if (!lineage_.may_lead() && !std::is_same_v<SomeRequest, Asked<GetStatus>>) {
         request->error = lineage_.refusal();  // even a local read would be of the wrong cluster
         answer(request, Failure::no_leader);
+    } else if (const fsm::Version needed = versions_.needed_by(*request);
+               summary().version() < needed) {
+        const auto start_later = [this, request] {
+            start(request);
+            request_turn_();
+        };
+        versions_.hold(request, needed, start_later, steady_ns_);
     } else {
         start(std::move(request));
     }
@@ -150,27 +157,25 @@ void Replica::start(std::shared_ptr<SomeRead> read) {
 }
 
 void Replica::start(AskedPointer<Write> write) {
-    const fsm::Version needed = write->query.needed_version;
     if (write->query.only_reads) {
         reads_.submit(write);
     } else if (write->query.wait_ms != 0) {
         waits_.submit(std::move(write));
-    } else if (needed == 0) {
-        writes_.submit(std::move(write), steady_ns_);
     } else if (!has_memory_for(write->query)) {
         write->answer.output = {.status = fsm::Status::store_full,
                                 .kind = fsm::Output::Kind::tokens};
         answer(write);
     } else {
-        write->served.now_utc_ns = reads_.now_utc_ns();
-        const bool is_revocation = tokens_.revokes_operator_token(write->query);
-        versions_.submit(std::move(write), is_revocation, steady_ns_);
+        if (fsm::changes_tokens(write->query.command)) {
+            write->served.now_utc_ns = reads_.now_utc_ns();
+        }
+        writes_.submit(std::move(write), steady_ns_);
     }
 }
 
 // Whatever the tenants hold, the cluster's administrators must be able to sign in.
 bool Replica::has_memory_for(const Write& write) const {
-    return !summary().tokens()->is_of_store() || !fsm::grows_tokens(write.command) ||
+    return !fsm::grows_tokens(write.command) || !summary().tokens()->is_of_store() ||
            is_fair_share(reported_.token_bytes, host_.used.token_bytes, 0, options_.token_bytes_max,
                          3);
 }
@@ -223,8 +228,8 @@ void Replica::turn() {
 
     snapshots_.turn(steady_ns_, !lender_.is_busy(), host_.disk_plan);
     log_sender_.turn(steady_ns_);
-    lineage_.turn(summary().version(), steady_ns_);
-    versions_.turn(steady_ns_);
+    lineage_.turn(steady_ns_);
+    versions_.turn(steady_ns_, leadership_.leaderless_ns(steady_ns_) > options_.writes.hold_ns);
     view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
     serve_reads();
     procedures_.turn(steady_ns_);
@@ -335,10 +340,8 @@ std::int64_t Replica::next_turn_ns() {
 
 std::int64_t Replica::quiescent_until_ns() {
     // The node's sweeps finish a freeze, and record a missing name.
-    const bool lacks_name =
-        version_ >= fsm::cluster_backup_version && summary().store_name().empty();
     if (core().needs_ticks_for(core().id()) || !has_caught_up_ || summary().freeze().is_frozen() ||
-        lacks_name) {
+        summary().store_name().empty()) {
         return 0;
     }
     return std::min(next_turn_ns(), idle_turns_.next_quiescent_turn_ns(steady_ns_));
@@ -359,7 +362,7 @@ void Replica::wake() {
 }
 
 void Replica::serve_reads() {
-    history_copier_.turn(summary().version(), steady_ns_);
+    history_copier_.turn(steady_ns_);
     reads_.serve(steady_ns_);
     if (state_.is_lent()) {
         reads_.serve_without_values(applier_.same_tokens_index(*summary().tokens()));
@@ -464,7 +467,6 @@ void Replica::note_version() {
                                 std::to_string(summary().applied_index()) + ": " +
                                 fsm::newer_version_text(version_));
     }
-    writes_.allow_batches(version_ >= fsm::short_turns_version);
 }
 
 bool Replica::on_committed(const raft::Entry& entry) {

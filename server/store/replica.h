@@ -162,6 +162,8 @@ class Replica final : public raft::NodeHandler {
     // That time is in the past while the data is away, and while entries await a leader.
     std::optional<std::int64_t> earliest_deadline_ns() const;
     bool leads() const { return node_.core().is_leader(); }
+    // Whether it has a version at which it takes requests; see VersionKeeper.
+    bool is_served() const { return summary().version() >= fsm::oldest_served_version; }
     // It leads, and has applied all entries of earlier terms.
     bool may_propose() const;
     // Whether it has ever applied an entry of the leader's term, and known the tokens.
@@ -197,6 +199,7 @@ class Replica final : public raft::NodeHandler {
     const Leadership& leadership() const { return leadership_; }
     Leadership& leadership() { return leadership_; }
     const TokenKeeper& tokens() const { return tokens_; }
+    const VersionKeeper& versions() const { return versions_; }
 
     // raft::NodeHandler
     bool is_ready_for(const raft::Entry& entry) override {

@@ -88,23 +88,17 @@ bool TokenKeeper::is_operator_token_revoked() const {
 
 bool TokenKeeper::awaits_operator_token() const {
     return operator_token_ && !has_tried_creation_ &&
-           state_.summary().version() >= fsm::tokens_version &&
            state_.summary().tokens()->find(operator_token_->id) == nullptr &&
            !is_operator_token_revoked();
 }
 
-bool TokenKeeper::revokes_operator_token(const Write& write) const {
-    return operator_token_ && fsm::token_revoked_by(write.command) == operator_token_->id;
-}
-
 void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
-    if (!operator_token_ || state_.summary().version() < fsm::tokens_version || !are_known() ||
-        is_creating_token_ || steady_ns < create_token_after_ns_) {
+    if (!operator_token_ || state_.summary().version() < fsm::oldest_served_version ||
+        !are_known() || is_creating_token_ || steady_ns < create_token_after_ns_) {
         return;
     }
     const fsm::Token* const existing = state_.summary().tokens()->find(operator_token_->id);
-    if (existing != nullptr && existing->is_permanent_admin() &&
-        (existing->is_from_file || state_.summary().version() < fsm::strict_access_version)) {
+    if (existing != nullptr && existing->is_permanent_admin() && existing->is_from_file) {
         return;
     }
     create_token_after_ns_ = steady_ns + operator_retry_ns;
@@ -118,7 +112,7 @@ void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
         return;
     }
     is_creating_token_ = true;
-    Write query{.needed_version = fsm::tokens_version};
+    Write query;
     fsm::encode_operator_token(*operator_token_, query.command);
     auto write = std::make_shared<Asked<Write>>(std::move(query));
     write->on_done = [this, &answered = *write] {

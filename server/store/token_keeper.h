@@ -41,7 +41,6 @@ class TokenKeeper {
     // True while the operator's token is missing, also across changes of the leader. A refusal or
     // a timeout ends the wait, because the node can still serve the other tokens.
     bool awaits_operator_token() const;
-    bool revokes_operator_token(const Write& write) const;
     std::int64_t next_turn_ns() const { return next_turn::each_tick_if(!are_known()); }
     // At a start: whether the state or the log has tokens, or the data is still to be copied.
     bool may_exist() const {

@@ -120,6 +120,20 @@ for (const [upgrade, add] of [[400, scenario], ["hang", longScenario]]) {
   });
 }
 
+scenario("client in a page: without WebSockets, a lock keeps its position in the queue", async (browser) => {
+  const { page, admin } = await pageBehindProxy(browser, 400);
+  const waiting = (count) => until(`${count} wait`, async () => (await admin.request({ method: "GET", path: "/v1/waiters" })).waiters[0]?.count === count);
+  await admin.set("lock", "another");
+  const locks = [page.evaluate(() => window.cairn.lock("lock", () => {}, { wait: "5m", holder: "page" }))];
+  await until("the page waits on a connection", async () => (await page.evaluate(() => performance.getEntriesByType("resource").some(({ name }) => /wait=\d{4}ms/.test(name)))));
+  locks.push(admin.lock("lock", () => {}, { wait: "5m", holder: "later" }));
+  await waiting(2);
+  await admin.delete("lock");
+  await Promise.all(locks);
+  const holders = (await admin.history("lock")).versions.flatMap(({ value }) => value?.split(" ")[0] ?? []);
+  equal(holders.join(), "later,page,another", "the holders, newest first");
+});
+
 scenario("client in a page: without WebSockets, slow loops and other tabs block nothing", async (browser) => {
   const { proxy, page, admin, spread } = await pageBehindProxy(browser, 400);
   await admin.txn(Array.from({ length: 100 }, (_, i) => ({ put: { name: `f/${i}`, value: "x".repeat(2000) } })));

@@ -19,7 +19,7 @@ sys.path.insert(0, str(HERE.parent))
 from results import Results  # noqa: E402
 
 CLUSTER_TESTS = ("test_(.*backup|arguments|cli|client|client_.*|command_processes|contexts|delete_preview|first_tries|"
-                 "folder_.*|history_commands|import|lock|operator_slips|released_options|run|signals|"
+                 "folder_.*|history_commands|import|lock|operator_slips|run|signals|"
                  "store_commands|sync|top)")
 # Whatever opens a node's data directory belongs to the node's release.
 OLD_CLIENT = """#!/bin/bash

@@ -256,8 +256,7 @@ class NodeWithoutTokens : public MachineNode {
  public:
     void submit(AnyRequest request) override {
         const auto* const write = std::get_if<AskedPointer<Write>>(&request);
-        const bool is_token =
-            write != nullptr && (*write)->query.needed_version == fsm::tokens_version;
+        const bool is_token = write != nullptr && fsm::changes_tokens((*write)->query.command);
         failure = is_token ? Failure::no_leader : Failure::none;
         MachineNode::submit(std::move(request));
     }

@@ -211,10 +211,6 @@ class Run:
             version = subprocess.run([other, "--version"], capture_output=True, text=True, check=True).stdout.strip()
             self.notes.append(f"the clusters began with {other} ({version}) and were upgraded")
             self.old_version = old_release.cluster_version_of(other)
-            if self.old_version < 20:
-                self.unavailable["downgrade"] = "cluster versions up to 20 rise at once"
-            if self.old_version < 14:
-                self.unavailable["stores"] = "the old program has no stores"
         self.programs = (harness.binary, os.path.abspath(other))
 
     def play(self, size, seed, seconds):

@@ -355,7 +355,7 @@ class Acts {
     void forget() {
         const fsm::StoreId store = random_.pick(stores());
         const raft::Index index = stage_.stores.at(store).reference().last_index();
-        server::Write write{.needed_version = fsm::history_version};
+        server::Write write;
         fsm::encode_forget(index, write.command);
         fsm::append_sender(sender_in(store), write.command);
         ask(any_node(), std::move(write), store);

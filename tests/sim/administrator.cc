@@ -56,7 +56,7 @@ void Administrator::act() {
         return;
     }
     SimNode& node = *std::next(nodes_.begin(), random_.between(0, std::ssize(nodes_) - 1))->second;
-    server::Write change{.needed_version = fsm::tokens_version};
+    server::Write change;
     if (created_.size() < remembered_max || random_.chance(5000)) {
         fsm::Token token = token_of(random_.next());
         token.grants = {{random_.chance(5000) ? "even/" : "", fsm::Access::write}};
@@ -64,11 +64,9 @@ void Administrator::act() {
         token.deadline_ns = expires ? random_.around(2 * second) + 1 : 0;
         if (world_.swarm.grant_bytes != 0 && random_.chance(5000)) {
             token.grants[0].max_bytes = random_.near(world_.swarm.grant_bytes);
-            change.needed_version = fsm::limits_version;
         }
         // All stores compete for the same certificate, which changes every second.
-        if (world_.swarm.binds_certificates && token.deadline_ns == 0 && random_.chance(5000) &&
-            node.is_running() && node.replica().summary().version() >= fsm::freeze_version) {
+        if (world_.swarm.binds_certificates && token.deadline_ns == 0 && random_.chance(5000)) {
             token.certificate = "host-" + std::to_string(world_.queue.now_ns() / second);
             change.spans_stores = true;
         }

@@ -106,7 +106,6 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     const fsm::Idempotency idempotency{key, client.misuses_key ? history_.size() + 2 : 1};
     client.key = key;
     client.command.clear();
-    client.needed_version = 0;
     if (operation.kind == Kind::transaction) {
         draw_transaction(client, operation, idempotency);
     } else {
@@ -114,7 +113,6 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     }
     if (!client.last && !client.misuses_key && history_.size() % 7 == 0) {
         fsm::append_comment("operation " + std::to_string(history_.size()), client.command);
-        client.needed_version = fsm::comments_version;
     }
     client.sender = client.last          ? operator_in(world_.store())
                     : client.misuses_key ? client.used_sender
@@ -140,7 +138,6 @@ void Clients::draw_transaction(Client& client, HistoryOperation& operation,
     TransactionDraw draw(world_.swarm, client.random, client.known_indexes,
                          [&] { return next_value(client, bytes_max); });
     fsm::encode_transaction(draw.transaction, client.command, idempotency);
-    client.needed_version = fsm::version_needed(draw.transaction);
     // Earlier programs put it into the log.
     client.only_reads = fsm::only_reads(draw.transaction) && client.random.chance(8000);
     operation.name = "several names";
@@ -173,9 +170,7 @@ void Clients::attempt(Client& client) {
     } else if (client.etcd && client.only_reads) {
         send(client, server::GetLease{client.etcd->renew_lease(), true, client.sender});
     } else if (is_write(operation.kind)) {
-        send(client, server::Write{.command = client.command,
-                                   .needed_version = client.needed_version,
-                                   .only_reads = client.only_reads});
+        send(client, server::Write{.command = client.command, .only_reads = client.only_reads});
     } else if (client.lists && client.operation % 3 == 1 && newest_told_index_ != 0) {
         const raft::Index first = world_.observer.reference().first_index();
         const server::Moment at{first + client.random.below(newest_told_index_ - first + 1)};
@@ -370,10 +365,6 @@ void Clients::check_write(Client& client, const server::Asked<server::Write>& wr
 
 template <class Query>
 void Clients::on_read(Client& client, const server::Asked<Query>& read) {
-    if (read.failure == Failure::unsupported && client.etcd) {
-        end(client, Outcome::not_applied);
-        return;
-    }
     if (read.failure != Failure::none) {
         world_.trace.sometimes("read failed");
         // With the smallest limits on the work of a step, a read of the past can take seconds.

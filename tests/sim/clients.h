@@ -52,7 +52,6 @@ class Clients {
         Random random{0};
         std::size_t operation = 0;  // in history_
         std::string command;        // of the write under way
-        fsm::Version needed_version = 0;
         bool only_reads = false;    // the transaction under way, which stays out of the log
         bool is_slow_read = false;  // its last attempt timed out, although the faults are over
         // Null unless it uses the etcd API. A renewal that only reads asks for the lease.

@@ -116,7 +116,6 @@ void Clients::begin_etcd(Client& client, HistoryOperation& operation) {
     client.only_reads = client.random.chance(4000);
     client.keyed = client.misuses_key = false;
     client.key.clear();
-    client.needed_version = fsm::etcd_version;
     operation.name = "etcd";
     if (client.only_reads && client.random.chance(1500)) {
         etcd.set_renew_lease(draw.lease());  // it only asks

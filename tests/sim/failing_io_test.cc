@@ -99,7 +99,7 @@ void await_erasure(Bench& bench) {
 bool forget(Bench& bench) {
     for (const fsm::StoreId store : bench.cluster.stores) {
         if (!bench.forgotten.contains(store)) {
-            server::Write change{.needed_version = fsm::history_version};
+            server::Write change;
             fsm::encode_forget(bench.last_write[store], change.command);
             if (!bench.ask(bench.node(), std::move(change), store)) {
                 return false;

@@ -118,14 +118,14 @@ void HistoryClient::write() {
 }
 
 void HistoryClient::commit(const server::v1::Transaction& transaction, Then<server::Write> then) {
-    server::Write change{.needed_version = fsm::version_needed(transaction)};
+    server::Write change;
     fsm::encode_transaction(transaction, change.command);
     fsm::append_sender(operator_in(world_.store()), change.command);
     ask<server::Write>(any_node(), std::move(change), std::move(then));
 }
 
 void HistoryClient::forget() {
-    server::Write change{.needed_version = fsm::history_version};
+    server::Write change;
     const raft::Index forgotten =
         std::max(reference().forgotten_at(told_index_), reference().first_index() - 1);
     fsm::encode_forget(forgotten + random_.below(told_index_ - forgotten + 1), change.command);

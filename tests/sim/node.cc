@@ -90,10 +90,17 @@ void SimNode::run(const std::function<void()>& action) {
     }
 }
 
+void SimNode::pause() {
+    paused_ns_ = std::exchange(paused_, true) ? paused_ns_ : world_.queue.now_ns();
+}
+
 void SimNode::resume() {
     if (!std::exchange(paused_, false)) {
         return;
     }
+    // A node gives up on a history job after three seconds, also if a pause has delayed that job.
+    may_lose_history_ = may_lose_history_ ||
+                        (!history_jobs_.empty() && world_.queue.now_ns() - paused_ns_ > 3 * second);
     const std::uint64_t generation = generation_;
     std::deque<std::function<void()>> deferred = std::exchange(deferred_, {});
     for (const std::function<void()>& action : deferred) {
@@ -169,23 +176,9 @@ raft::CoreOptions SimNode::core_options() const {
 fsm::Version SimNode::supported_version() const {
     Random random = random_of_program_;
     const bool is_old = random.chance(world_.swarm.store_names == 0 ? 3000 : 1000);
-    if (starts_ > 1 || identity_.joined || world_.swarm.forgets || world_.swarm.rejoins ||
-        !is_old) {
-        return fsm::latest_version;
-    }
-    if (world_.swarm.has_users() && random.stream("users").chance(6000)) {
-        return fsm::users_version - 1;
-    }
-    static const std::vector<fsm::Version> older{1,
-                                                 fsm::limits_version - 1,
-                                                 fsm::etcd_version - 1,
-                                                 fsm::etcd_leases_version - 1,
-                                                 fsm::large_deletes_version - 1,
-                                                 fsm::history_version - 1,
-                                                 fsm::stores_version - 1};
-    // With those, no store can be created until all are upgraded.
-    return random.chance(world_.swarm.store_names == 0 ? 1000 : 6000) ? fsm::freeze_version - 1
-                                                                      : random.pick(older);
+    const bool begins_old = is_old && starts_ <= 1 && !identity_.joined && !world_.swarm.forgets &&
+                            !world_.swarm.rejoins;
+    return begins_old ? fsm::oldest_served_version : fsm::latest_version;
 }
 
 void SimNode::upgrade_for(fsm::Version cluster_version) {
@@ -249,9 +242,7 @@ server::NodeOptions SimNode::replica_options() {
     options.snapshots.short_disk_log_bytes = swarm.segment_bytes;
     options.stores_max = 5;
     options.supported_version = supported_version();
-    if (options.supported_version >= fsm::limits_version) {
-        options.limits = limits();
-    }
+    options.limits = limits();
     if (swarm.tokens_every_ns != 0) {
         options.operator_token = operator_token();
     }

@@ -142,7 +142,7 @@ class SimNode final : public Host,
     void hand_over() {
         run([this] { host_->hand_over_leadership(); });
     }
-    void pause() { paused_ = true; }
+    void pause();
     void resume();
 
     void jump_clock(std::int64_t ns) { utc_offset_ns_ += ns; }
@@ -290,6 +290,7 @@ class SimNode final : public Host,
     std::uint64_t generation_ = 0;
     std::uint64_t starts_ = 0;
     bool paused_ = false;
+    std::int64_t paused_ns_ = 0;  // since when
     bool dying_ = false;
     bool retired_ = false;
     server::Retirement retirement_;

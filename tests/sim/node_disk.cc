@@ -35,7 +35,7 @@ server::DiskHistoryOptions SimNode::history_options() {
                             .directory = history_directory,
                             .disk_id = identity_.disk_id,
                             .file_bytes = swarm.history_file_bytes};
-    options.archive.keep_ns = supported_version() < fsm::history_version ? 0 : swarm.history_ns;
+    options.archive.keep_ns = swarm.history_ns;
     options.archive.readable_ns = options.archive.keep_ns;
     options.archive.bytes_max = swarm.history_disk_bytes;
     options.backlog_bytes_max = swarm.history_backlog_bytes;

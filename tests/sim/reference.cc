@@ -110,7 +110,6 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
                         seen_term};
     const fsm::Limits limits_before = machine_.limits();
     const std::uint64_t data_bytes_before = machine_.values().usage().bytes;
-    const fsm::Version version_before = machine_.version();
     committed.output = server::apply_entry(entry, machine_, events);
     committed.outcome = digest_of(committed.output, events);
     check_against_model(entry, committed.output, events);
@@ -123,12 +122,6 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
     committed.time_ns = model_.time_ns;
     committed.data_bytes_max = model_.limits.data_bytes_max;
     committed.forgot_versions = has_model_of_versions() && model_.forgotten_versions > 0;
-    if (version_before == fsm::limits_version - 1 && machine_.version() >= fsm::limits_version) {
-        trace_.sometimes("upgraded to a version with limits");
-    }
-    if (version_before == fsm::users_version - 1 && machine_.version() >= fsm::users_version) {
-        trace_.sometimes("upgraded to a version with users");
-    }
     if (entry.kind == raft::EntryKind::configuration) {
         require(raft::decode_configuration(entry.payload.view(), configuration_),
                 "a configuration that can't be read was committed at ", entry.index);

@@ -107,7 +107,6 @@ const char* const wanted[] = {
     "user's write refused, token just ended",
     "value expired with its lease",
     "several names changed at once",
-    "upgraded to a version with limits",
     "limit lowered",
     "limit raised",
     "write refused, store full",

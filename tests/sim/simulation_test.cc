@@ -462,10 +462,8 @@ TEST_CASE("sim: no write of a user passes after its right was taken away, under 
     CHECK(seen["user's write accepted"] >= 500);
     CHECK(seen["user's write refused, right just lost"] >= 50);
     CHECK(seen["user's write refused, token just ended"] >= 5);
-    for (const std::string what :
-         {"user command refused", "user command refused, no administrator",
-          "user command refused, cluster version", "upgraded to a version with users",
-          "store began with users", "snapshot installed"}) {
+    for (const std::string what : {"user command refused", "user command refused, no administrator",
+                                   "store began with users", "snapshot installed"}) {
         CAPTURE(what);
         CHECK(seen.contains(what));
     }

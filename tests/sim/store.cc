@@ -132,11 +132,6 @@ fsm::Limits SimStore::expected_limits() const {
         smallest = fsm::smallest_of(
             smallest, faults_.is_aside(id) ? first.limits() : nodes_.at(id)->limits());
     }
-    if (first.version() < fsm::eviction_version && !first.catalog()->stores().empty()) {
-        fsm::Limits earlier = first.limits();  // they don't grow until the stores can evict
-        earlier.data_bytes_max = none;
-        smallest = fsm::smallest_of(smallest, earlier);
-    }
     return smallest;
 }
 

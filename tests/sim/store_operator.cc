@@ -129,8 +129,7 @@ void StoreOperator::change(server::ChangeStore query) {
                     ? was_catalog(since, lacks_it) && (entry == nullptr || entry->id > since)
                     : entry != nullptr && entry->max_bytes == done.query.max_bytes,
                 name, " wasn't changed as requested at ", done.served.index);
-        if (done.query.remove && !done.query.force && since != 0 &&
-            reference().at(since).version >= fsm::freeze_version) {
+        if (done.query.remove && !done.query.force && since != 0) {
             check_was_frozen(done.served.index);
         }
         world_.trace.sometimes(done.query.remove ? "store deleted" : "store's quota changed");

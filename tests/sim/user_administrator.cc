@@ -136,22 +136,9 @@ void UserAdministrator::submit(const UserCommand& change) {
         command.set_sender(random_.chance(1000) ? pick(random_) : operator_in(world_.store()));
     }
     const auto asked = make_asked(server::Write{.command = command.SerializeAsString(),
-                                                .needed_version = fsm::users_version,
                                                 .spans_stores = is_default && !is_sign_in},
                                   world_.store());
-    SimNode& node = *pick_entry(nodes_, random_).second;
-    asked->on_done = [this, &node, is_default, &answered = *asked] {
-        if (answered.failure != server::Failure::unsupported) {
-            return;
-        }
-        world_.trace.sometimes("user command refused, cluster version");
-        if (is_default && random_.chance(1000)) {
-            world_.queue.after(1 * ms, [&node] {
-                (void)node.submit(make_asked(server::FinishUpgrade{.sender = operator_token().id}));
-            });
-        }
-    };
-    (void)node.submit(asked);
+    (void)pick_entry(nodes_, random_).second->submit(asked);
 }
 
 fsm::TokenId UserAdministrator::pick(Random& random) const {

@@ -185,8 +185,7 @@ void World::check_removal(fsm::StoreId store) {
     server::v1::Command command;
     (void)command.ParseFromString(std::string(cluster_.at(index).entry.payload.view()));
     const fsm::StoreId next = command.store().publish();
-    if (command.store().has_remove() ||
-        (next != 0 && cluster_.at(next).version < fsm::freeze_version)) {
+    if (command.store().has_remove()) {
         return;
     }
     const Reference& old = stores_.at(store).reference();

@@ -63,13 +63,15 @@ class SettingsExport {
         if (!std::filesystem::is_regular_file(options_.output, unknown)) {
             return nullptr;
         }
+        bool may_be_utf16 = false;
         try {
-            return std::make_unique<ParsedFile>(
-                options_.output, read_value(options_.output, document_bytes_max()), text_.format);
+            std::string bytes = read_value(options_.output, document_bytes_max());
+            may_be_utf16 = bytes.find('\0') != std::string::npos;
+            return std::make_unique<ParsedFile>(options_.output, std::move(bytes), text_.format);
         } catch (const Failure& failure) {
             // With these options, the user counts on parts of the file to stay.
             if (options_.template_path.empty() &&
-                (!folder_.excluded.empty() || !options_.profiles.empty())) {
+                (may_be_utf16 || !folder_.excluded.empty() || !options_.profiles.empty())) {
                 throw Failure(std::string(failure.what()) + "; nothing was written");
             }
             complain(std::string("warning: the export replaces the whole file, because it can't be "

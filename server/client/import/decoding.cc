@@ -84,7 +84,7 @@ Spool decode_file(int descriptor, const InputReport& report) {
             throw Failure(report.place_text(place) +
                           ": a NUL byte: the file is binary, compressed, UTF-32, or UTF-16 without "
                           "a byte order mark; save it as UTF-8 text, or store it as one value with "
-                          "cairn set NAME --file FILE");
+                          "cairn set NAME --file FILE; for a backup, use cairn restore");
         }
         if (!is_valid) {
             throw Failure(report.place_text(place) +

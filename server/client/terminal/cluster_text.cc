@@ -39,11 +39,28 @@ std::string versions_text(const Json& members) {
     return text;
 }
 
+bool has_old_data(const Json& member) {
+    const Json& problems = member_of(member, "problems");
+    return std::any_of(problems.begin(), problems.end(),
+                       [](const Json& each) { return string_of(each, "kind") == "old_data"; });
+}
+
+// Whether the version rises without a delay, as soon as a member with this release leads.
+bool awaits_served_version(const Json& cluster) {
+    const Json& members = member_of(cluster, "members");
+    return has_old_data(cluster) || std::any_of(members.begin(), members.end(), has_old_data);
+}
+
+// Lines of the status; none while the node doesn't know the cluster version.
 std::string upgrade_text(const Json& cluster) {
+    if (awaits_served_version(cluster)) {
+        return "upgrade  the cluster version rises as soon as a node with the new release leads\n";
+    }
     const std::string version = shown(cluster, "cluster_version");
     const Json& upgrade = member_of(cluster, "upgrade");
     if (!upgrade.is_object()) {
-        return "upgrade  none in progress; cluster version " + version + "\n";
+        return version.empty() ? ""
+                               : "upgrade  none in progress; cluster version " + version + "\n";
     }
     std::string text = fmt::format(
         "upgrade  from cluster version {} to {}; you can go back until {}\n", version,
@@ -62,6 +79,9 @@ std::string upgrade_text(const Json& cluster) {
 std::string restart_text(const Json& cluster) {
     constexpr std::uint64_t lag_max = 1'000;  // under load, it is never 0
     const Json& members = member_of(cluster, "members");
+    if (awaits_served_version(cluster)) {
+        return "wait until the cluster version has risen";
+    }
     const Json* next = nullptr;
     std::size_t voters = 0;
     const auto is_before = [](const Json& a, const Json& b) {

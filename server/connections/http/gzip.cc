@@ -55,7 +55,7 @@ void compress(HttpResponse& response) {
 
 std::size_t decompressed_bytes(std::string_view gzip) {
     constexpr std::size_t header_and_trailer_bytes = 18;
-    return gzip.size() > header_and_trailer_bytes && gzip.starts_with("\x1f\x8b")
+    return gzip.size() > header_and_trailer_bytes && gzip.starts_with("\x1f\x8b\x08")
                ? boost::endian::load_little_u32(
                      reinterpret_cast<const Bytef*>(&gzip[gzip.size() - 4]))
                : 0;

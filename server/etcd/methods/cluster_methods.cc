@@ -106,9 +106,6 @@ Awaitable<std::optional<std::string>> check_health(Call& call, HealthCheck kind)
         co_return cluster->not_ready_reason.empty() ? "This node is not ready."
                                                     : cluster->not_ready_reason;
     }
-    if (call.context.receipt.served->revision == 0) {
-        co_return std::string(no_etcd_yet);
-    }
     co_return std::nullopt;
 }
 

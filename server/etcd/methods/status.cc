@@ -42,7 +42,7 @@ constexpr RefusalError refusal_errors[] = {
     {fsm::Refusal::lease_not_found, GrpcCode::not_found, "etcdserver: requested lease not found"},
     {fsm::Refusal::lease_exists, GrpcCode::failed_precondition, "etcdserver: lease already exists"},
     {fsm::Refusal::lease_full, GrpcCode::failed_precondition,
-     "cairn: a lease can have at most 1000000 keys (10000 before cluster version 11); use another"},
+     "cairn: a lease can have at most 1000000 keys; use another"},
     {fsm::Refusal::lease_tied, GrpcCode::failed_precondition,
      "cairn: a key that is the lease of other values can't have a lease itself"},
     {fsm::Refusal::compacted, GrpcCode::out_of_range,
@@ -51,7 +51,7 @@ constexpr RefusalError refusal_errors[] = {
      "etcdserver: mvcc: required revision is a future revision"},
     {fsm::Refusal::too_many_keys, GrpcCode::failed_precondition,
      "cairn: one request can delete at most 1000000 keys, and compare or read 2000000 if it can "
-     "write (10000 before cluster version 11); use smaller ranges"},
+     "write; use smaller ranges"},
     {fsm::Refusal::result_too_large, GrpcCode::failed_precondition,
      "cairn: the response would be too large (4 MiB of values for a request that can write, "
      "a part of the memory for other txns and sorted ranges, 2 GB for a range); use a limit, "

@@ -51,7 +51,7 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
     }
     nlohmann::ordered_json json = with_launcher(cluster_json(*status));
     json["max_value_bytes"] = request.service.options().max_value_bytes;
-    json["max_operations"] = fsm::transaction_operations_max_of(status->cluster_version);
+    json["max_operations"] = fsm::transaction_operations_max;
     json["max_txn_ops"] = request.service.options().max_txn_ops;
     json["has_client_ca"] = request.options.has_client_ca;
     json["requires_client_cert"] = request.options.requires_client_cert;

@@ -144,10 +144,8 @@ Procedure<AskedPointer<Write>> CatalogClient::write(const v1::StoreCommand& comm
     v1::Command whole;
     *whole.mutable_store() = command;
     whole.set_sender(sender);
-    return write(
-        ClusterMetadata::group(),
-        Write{.command = whole.SerializeAsString(), .needed_version = fsm::version_of(command)},
-        deadline_ns);
+    return write(ClusterMetadata::group(), Write{.command = whole.SerializeAsString()},
+                 deadline_ns);
 }
 
 Procedure<AskedPointer<Write>> CatalogClient::write(fsm::StoreId store,
@@ -155,11 +153,7 @@ Procedure<AskedPointer<Write>> CatalogClient::write(fsm::StoreId store,
                                                     std::int64_t deadline_ns) {
     v1::Command whole;
     *whole.mutable_freeze() = command;
-    return write(store,
-                 Write{.command = whole.SerializeAsString(),
-                       .needed_version = command.has_set_suspension() ? fsm::suspension_version
-                                                                      : fsm::freeze_version},
-                 deadline_ns);
+    return write(store, Write{.command = whole.SerializeAsString()}, deadline_ns);
 }
 
 Procedure<bool> CatalogClient::commit(StoreChange& change, v1::StoreCommand command) {
@@ -180,17 +174,9 @@ Procedure<bool> CatalogClient::commit(StoreChange& change, v1::StoreCommand comm
 
 Procedure<bool> CatalogClient::freeze(StoreChange& change, fsm::StoreId store,
                                       v1::FreezeCommand command, std::int64_t deadline_ns) {
-    fsm::Output output;
-    if (node_.metadata.version() >= fsm::freeze_version) {
-        const AskedPointer<Write> done = co_await write(store, command, deadline_ns);
-        change.check(done->failure, done->error);
-        output = done->answer.output;
-    } else if (change.check(co_await read_barrier(store, deadline_ns)) &&
-               !node_.metadata.was_deleted(store)) {
-        const Replica& replica = *node_.stores.replica_of(store);
-        output =
-            fsm::Freeze().run(command, replica.sizes().usage.values, *replica.summary().tokens());
-    }
+    const AskedPointer<Write> done = co_await write(store, command, deadline_ns);
+    change.check(done->failure, done->error);
+    const fsm::Output& output = done->answer.output;
     if (node_.metadata.was_deleted(store) && change.request.failure != Failure::none) {
         change.check(Failure::none);
         co_return change.refuse(refusal_of(fsm::Status::not_found, change.name));
@@ -217,9 +203,6 @@ Procedure<bool> CatalogClient::freeze(StoreChange& change, fsm::StoreId store,
 Procedure<bool> CatalogClient::reserve(StoreChange& change, fsm::Reservation reservation,
                                        std::int64_t deadline_ns) {
     fsm::Index& index = change.request.served.index = 0;
-    if (node_.metadata.version() < fsm::freeze_version) {
-        co_return true;
-    }
     v1::StoreCommand command;
     command.mutable_reserve()->set_store(reservation.store);
     command.mutable_reserve()->set_certificate(reservation.certificate);
@@ -259,16 +242,14 @@ std::optional<std::string> CatalogClient::find_name_of_user(
 Procedure<bool> CatalogClient::claim(StoreChange& change, std::vector<std::string> names,
                                      std::optional<std::string>& user, std::int64_t deadline_ns) {
     user = find_name_of_user(names);
-    if (user || names.empty() || node_.metadata.version() < fsm::bound_certificates_version) {
+    if (user || names.empty()) {
         co_return !user;
     }
     v1::StoreCommand command;
     command.set_release(0);
     for (const std::string& name : names) {
         command.mutable_certificates()->add_ids(fsm::BoundCertificates::id_of(name));
-        if (node_.metadata.version() >= fsm::certificate_owners_version) {
-            command.mutable_certificate_change()->add_names(name);
-        }
+        command.mutable_certificate_change()->add_names(name);
     }
     const AskedPointer<Write> done = co_await write(command, 0, deadline_ns);
     if (done->failure != Failure::none || done->answer.output.status != fsm::Status::conflict) {
@@ -279,19 +260,6 @@ Procedure<bool> CatalogClient::claim(StoreChange& change, std::vector<std::strin
                                deadline_ns);
     user = find_name_of_user(names);
     co_return !user && change.check(Failure::dropped, "The users have changed meanwhile; retry.");
-}
-
-Procedure<bool> CatalogClient::record(StoreChange& change, fsm::BoundCertificates names,
-                                      std::int64_t deadline_ns) {
-    if (node_.metadata.version() < fsm::bound_certificates_version ||
-        names == fsm::BoundCertificates()) {
-        co_return true;
-    }
-    v1::StoreCommand command;
-    command.set_release(0);
-    names.encode(*command.mutable_certificates());
-    const AskedPointer<Write> done = co_await write(command, 0, deadline_ns);
-    co_return check_recording(change, *done);
 }
 
 StoreOutcome missing_store(const std::string& name) {

@@ -64,9 +64,6 @@ class CatalogClient {
     // sets `user`.
     Procedure<bool> claim(StoreChange& change, std::vector<std::string> names,
                           std::optional<std::string>& user, std::int64_t deadline_ns);
-    // Adds the names of existing bindings to the catalog, if the cluster version has them.
-    Procedure<bool> record(StoreChange& change, fsm::BoundCertificates names,
-                           std::int64_t deadline_ns);
 
     // These result in the finished request.
     Procedure<AskedPointer<Write>> write(fsm::StoreId store, Write query, std::int64_t deadline_ns);
@@ -78,10 +75,9 @@ class CatalogClient {
     // Changes the catalog, and sets Served::index. After a success, the members have applied the
     // change, unless they take more than a second.
     Procedure<bool> commit(StoreChange& change, v1::StoreCommand command);
-    // Before cluster version 15, this only checks the conditions of the freeze.
     Procedure<bool> freeze(StoreChange& change, fsm::StoreId store, v1::FreezeCommand command,
                            std::int64_t deadline_ns);
-    // Waits for the reservation, and sets Served::index to its entry; to 0 before version 15.
+    // Waits for the reservation, and sets Served::index to its entry.
     Procedure<bool> reserve(StoreChange& change, fsm::Reservation reservation,
                             std::int64_t deadline_ns);
     // Results in false if the tokens of a store stay unknown, unless that is lost.

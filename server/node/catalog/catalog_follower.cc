@@ -48,7 +48,7 @@ void CatalogFollower::turn() {
     catalog_ = node_.metadata.catalog();
     limits_ = node_.metadata.limits();
     if (std::exchange(version_, node_.metadata.version()) != version_) {
-        node_.transport.set_cluster_version(version_);
+        node_.transport.set_cluster_version(std::max(version_, fsm::oldest_served_version));
     }
     close_deleted();
     open_missing();
@@ -76,8 +76,7 @@ void CatalogFollower::close_deleted() {
             // A snapshot costs as much as the data of `default`, so a tombstone records the
             // deletion instead when that store is large.
             constexpr std::size_t tombstones_max = 1000;
-            if (version_ < fsm::tombstones_version ||
-                node_.metadata.state_bytes() <= node_.options.snapshots.slice_bytes ||
+            if (node_.metadata.state_bytes() <= node_.options.snapshots.slice_bytes ||
                 node_.stores.tombstones().size() > tombstones_max) {
                 node_.metadata.take_snapshot();
             }

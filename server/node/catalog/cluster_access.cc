@@ -114,8 +114,6 @@ Procedure<bool> ClusterAccess::bind(Asked<Write>& asked, v1::Command command) {
     v1::StoreCommand release;
     release.set_release(asked.served.index);
     command.mutable_tokens()->set_reservation(asked.served.index);
-    asked.query.needed_version =
-        release.release() != 0 ? fsm::freeze_version : asked.query.needed_version;
     bool is_bound = co_await node_.catalog.confirm_tokens(change, asked.deadline_ns);
     const auto has_it = [&](const HostedStore* store) {
         return store->id() != asked.store && has_certificate(*store, certificate);
@@ -132,8 +130,7 @@ Procedure<bool> ClusterAccess::bind(Asked<Write>& asked, v1::Command command) {
         asked.answer.output = {.status = fsm::Status::conflict};
     }
     // Otherwise, or if this fails, StoreAdmin ends the reservation.
-    if (release.release() != 0 && asked.failure != Failure::unknown &&
-        asked.failure != Failure::interrupted) {
+    if (asked.failure != Failure::unknown && asked.failure != Failure::interrupted) {
         co_await node_.catalog.write(release, 0, asked.deadline_ns);
     }
     co_return is_bound;
@@ -189,42 +186,8 @@ Procedure<bool> ClusterAccess::release(Asked<Write>& asked, v1::Command command)
         }
     }
     // If this fails, StoreAdmin ends the reservation.
-    if (end.release() != 0) {
-        co_await node_.catalog.write(end, 0, asked.deadline_ns);
-    }
+    co_await node_.catalog.write(end, 0, asked.deadline_ns);
     co_return false;
-}
-
-void ClusterAccess::tick(const CertificateNames& names) {
-    const fsm::Catalog& catalog = *node_.metadata.catalog();
-    const raft::Core& core = node_.metadata.core();
-    const bool can_complete =
-        core.is_leader() && !catalog.certificates().is_complete && !catalog.stores().empty();
-    if ((can_complete || names.has_unrecorded()) && core.leader_id() != 0 &&
-        node_.metadata.version() >= fsm::bound_certificates_version &&
-        node_.clock.steady_ns() >= next_recording_ns_) {
-        next_recording_ns_ = INT64_MAX;
-        node_.procedures.spawn(record_older_bindings(names));
-    }
-}
-
-Procedure<> ClusterAccess::record_older_bindings(const CertificateNames& names) {
-    const std::int64_t deadline_ns = node_.clock.steady_ns() + 10 * ns_per_s;
-    // A reservation may be for a binding that began with the earlier version.
-    const bool is_quiet = node_.metadata.catalog()->reservations().empty();
-    const CatalogClient::Confirmation round = co_await node_.catalog.confirm_all(deadline_ns);
-    const bool is_complete =
-        is_quiet && round.failure == Failure::none && round.unconfirmed.empty();
-    Asked<ConfirmTokens> request({});
-    StoreOutcome unused;
-    StoreChange change{request, unused, {}};
-    if (is_complete || names.has_unrecorded()) {
-        const fsm::BoundCertificates known{names.known()->ids, is_complete};
-        co_await node_.catalog.record(change, known, deadline_ns);
-    }
-    // If something is still missing, tick() tries again. Each attempt wakes all stores.
-    next_recording_ns_ =
-        node_.clock.steady_ns() + ns_per_s + 50 * ns_per_ms * std::ssize(node_.stores.running());
 }
 
 Procedure<bool> ClusterAccess::pass_on(Asked<Write>& asked, const v1::Command& command) {

@@ -31,11 +31,8 @@ class ClusterAccess {
     Procedure<Failure> confirm(fsm::TokenId administrator, std::int64_t deadline_ns);
     // Carries out a write with Write::spans_stores, for CatalogClient::serve().
     Procedure<bool> run(Asked<Write>& asked);
-    // Call this once per heartbeat interval. It records the bindings of earlier cluster versions.
-    void tick(const CertificateNames& names);
 
  private:
-    Procedure<> record_older_bindings(const CertificateNames& names);
     void renew_lease();
     Procedure<> confirm_metadata();
     Procedure<bool> bind(Asked<Write>& asked, v1::Command command);
@@ -47,7 +44,6 @@ class ClusterAccess {
     const SharedHeartbeat& heartbeat_;
     std::int64_t lease_end_ns_ = 0;  // steady time
     bool is_renewing_ = false;
-    std::int64_t next_recording_ns_ = 0;       // steady time
     Failure renewal_failure_ = Failure::none;  // of the last attempt
     std::uint64_t renewal_count_ = 0;
 };

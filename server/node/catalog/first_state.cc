@@ -25,7 +25,6 @@ bool FirstState::load(raft::FileSystem& files, const std::string& path,
             refuse(reader_ ? "its index is too large" : failure.detail);
             return false;
         }
-        legacy_name_ = legacy_store_name(reader_->meta());
         loader_ = std::make_unique<StateLoader>(*reader_);
     }
     const bool has_more = loader_->step();

@@ -34,8 +34,6 @@ class FirstState {
     const std::optional<StoreOutcome>& refusal() const { return refusal_; }
     const boost::system::error_code& error() const { return error_; }
     fsm::StateMachine& state() { return state_; }
-    // Returns legacy_store_name() of the loaded backup.
-    const std::string& legacy_name() const { return legacy_name_; }
     // The result is valid after the first step of write().
     const raft::SnapshotMeta& meta() const { return meta_; }
 
@@ -46,7 +44,6 @@ class FirstState {
     std::unique_ptr<StateLoader> loader_;
     fsm::StateMachine state_;
     raft::SnapshotMeta meta_;
-    std::string legacy_name_;
     std::optional<StoreOutcome> refusal_;
     boost::system::error_code error_;
 };

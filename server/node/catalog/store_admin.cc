@@ -173,21 +173,12 @@ Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId 
              "The store may serve in another cluster, so it stays suspended. Run cairn store move "
              "again to finish its move. If the other side is gone for good, add ?force=true."});
     }
-    std::optional<fsm::Suspension> next =
+    const std::optional<fsm::Suspension> next =
         query.move ? current.after(*query.move) : current.with_suspended(query.suspends == true);
     if (!next) {
         co_return change.refuse({StoreOutcome::Refusal::changed,
                                  "The store has been resumed, restored or moved meanwhile, so this "
                                  "move can't continue."});
-    }
-    // Older members would ignore `stays_suspended`, and so disagree about later conditions.
-    if (const Replica* const replica = node_.stores.replica_of(store);
-        replica == nullptr || replica->summary().version() < fsm::suspended_move_version) {
-        if (std::exchange(next->move.stays_suspended, false) && !query.move) {
-            co_return change.check(Failure::unsupported,
-                                   "The store is suspended only until its move ends. Suspend it "
-                                   "again then, or run cairn upgrade finish first.");
-        }
     }
     if (next == current) {
         co_return true;
@@ -232,17 +223,14 @@ Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool
                   : request.deadline_ns;
     v1::FreezeCommand freeze;
     fsm::Suspension suspension;
-    bool is_stage_known = true;
-    if (node_.metadata.version() >= fsm::suspension_version) {
-        // The barrier may fail: the freeze takes effect only if the suspension is still this one.
-        is_stage_known =
-            Failure::none == co_await node_.catalog.read_barrier(
-                                 store, std::midpoint(node_.procedures.now_ns(), deadline_ns));
-        if (const Replica* const replica = node_.stores.replica_of(store)) {
-            suspension = replica->summary().freeze().suspension;
-        }
-        suspension.encode(*freeze.mutable_expected_suspension());
+    // The barrier may fail: the freeze takes effect only if the suspension is still this one.
+    const bool is_stage_known =
+        Failure::none == co_await node_.catalog.read_barrier(
+                             store, std::midpoint(node_.procedures.now_ns(), deadline_ns));
+    if (const Replica* const replica = node_.stores.replica_of(store)) {
+        suspension = replica->summary().freeze().suspension;
     }
+    suspension.encode(*freeze.mutable_expected_suspension());
     const MoveStage stage = suspension.move.stage;
     if ((stage == MoveStage::leaving || stage == MoveStage::unknown) &&
         !node_.health.is_lost(store)) {
@@ -251,23 +239,23 @@ Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool
              "The store's move isn't finished, so this may be its only copy. Run cairn store move "
              "again, or cancel the move with cairn store resume."});
     }
-    const bool can_freeze = node_.metadata.version() >= fsm::freeze_version;
     freeze.set_freeze(fsm::Freeze::deletion);
     freeze.set_only_if_empty(!is_forced && stage != MoveStage::left);
     const bool is_frozen = co_await node_.catalog.freeze(change, store, freeze, deadline_ns);
     const bool may_skip_freeze = is_forced && request.failure != Failure::none &&
+                                 request.failure != Failure::unsupported &&
                                  (is_stage_known || node_.health.is_lost(store));
     if (!is_frozen && !may_skip_freeze) {
         co_return false;
     }
     v1::StoreCommand command;
-    if (is_frozen && can_freeze) {
+    if (is_frozen) {
         command.set_finish_deletion(store);
     } else {
         command.set_remove(store);
     }
     const bool is_done = co_await node_.catalog.commit(change, command);
-    if (request.failure != Failure::none && request.failure != Failure::unknown && can_freeze) {
+    if (request.failure != Failure::none && request.failure != Failure::unknown) {
         request.failure = Failure::interrupted;  // the store's leader may finish it
     }
     co_return is_done;
@@ -281,14 +269,6 @@ void StoreAdmin::tick() {
         if (is_decided && replica.leads() && ending_.insert(replica.id()).second) {
             node_.procedures.spawn(end_freeze(replica.id(), successor));
         }
-        const fsm::StateSummary& state = replica.summary();
-        if (replica.leads() && state.version() >= fsm::cluster_backup_version &&
-            state.store_name().empty()) {
-            const fsm::StoreEntry* const entry = node_.metadata.catalog()->find(replica.id());
-            if (entry != nullptr && successor == 0 && ending_.insert(entry->id).second) {
-                node_.procedures.spawn(record_name(entry->id, entry->name));
-            }
-        }
     });
     for (const auto& [index, reservation] : node_.metadata.catalog()->reservations()) {
         // The reservation of a restore ends with its new store.
@@ -299,17 +279,7 @@ void StoreAdmin::tick() {
     }
 }
 
-// If a write of these three fails, the next tick() begins again.
-Procedure<> StoreAdmin::record_name(fsm::StoreId store, std::string name) {
-    v1::Command command;
-    command.mutable_store()->set_own_name(name);
-    Write write{.command = command.SerializeAsString(),
-                .needed_version = fsm::cluster_backup_version};
-    co_await node_.catalog.write(store, std::move(write),
-                                 node_.procedures.now_ns() + change_patience_ns);
-    ending_.erase(store);
-}
-
+// If a write of these two fails, the next tick() begins again.
 Procedure<> StoreAdmin::end_freeze(fsm::StoreId store, fsm::StoreId successor) {
     const std::int64_t deadline_ns = node_.procedures.now_ns() + change_patience_ns;
     if (successor != fsm::Freeze::deletion) {

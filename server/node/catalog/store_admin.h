@@ -29,13 +29,11 @@ class StoreAdmin {
                                       const ChangeStore& query);
     Procedure<bool> remove(StoreChange& change, fsm::StoreId store, bool is_forced);
     Procedure<bool> remove_copy(StoreChange& change, fsm::StoreId store, fsm::Suspension expected);
-    // For a store that was created before cluster version 18.
-    Procedure<> record_name(fsm::StoreId store, std::string name);
     Procedure<> end_freeze(fsm::StoreId store, fsm::StoreId successor);
     Procedure<> end_reservation(fsm::Index index, fsm::StoreId store);
 
     const NodeParts& node_;
-    // The stores and reservations that those three are running for. Both are indexes of one log.
+    // The stores and reservations that those two are running for. Both are indexes of one log.
     std::set<fsm::Index> ending_;
 };
 

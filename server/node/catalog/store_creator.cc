@@ -113,11 +113,6 @@ Procedure<bool> StoreCreator::check_request(Creation& creation) {
     if (existing != nullptr && !query.replaces) {
         co_return creation.refuse(existing_store(query.name));
     }
-    if (query.move && node_.metadata.version() < fsm::suspension_version) {
-        co_return creation.check(Failure::unsupported,
-                                 "Moving a store is not available yet. Upgrade all members, and "
-                                 "run cairn upgrade finish.");
-    }
     if (!node_.metadata.core().configuration().may_campaign(node_.metadata.self())) {
         co_return creation.refuse(
             {StoreRefusal::not_voter, "Only a voter can create a store; use another node."});
@@ -161,15 +156,6 @@ Procedure<bool> StoreCreator::load_backup(Creation& creation) {
     if (!co_await run_steps(creation, load)) {
         co_return false;
     }
-    const std::string& origin = creation.first->legacy_name();
-    if (creation.query.is_from_old_command_line && creation.entry.replaces != 0 &&
-        !origin.empty() && origin != creation.name) {
-        co_return creation.refuse(
-            {StoreRefusal::invalid_backup,
-             fmt::format("The backup has the store {}, not {}, which your release of cairn can't "
-                         "see in this file. To replace the store anyway, upgrade the command line.",
-                         origin, creation.name)});
-    }
     co_return fits_disks(creation, creation.upload.bytes + creation.first->state().usage().bytes) &&
         (!creation.query.keeps_tokens || may_keep(creation, *creation.first->state().tokens()));
 }
@@ -183,8 +169,7 @@ Procedure<bool> StoreCreator::enter_in_catalog(Creation& creation) {
     store.set_founder(entry.founder);
     store.set_founding_id(entry.founding_id);
     store.set_replaces(entry.replaces);
-    command.set_stores_max(
-        node_.metadata.version() >= fsm::freeze_version ? node_.options.stores_max : 0);
+    command.set_stores_max(node_.options.stores_max);
     if (!co_await node_.catalog.commit(creation, command)) {
         co_return creation.fail_without_effect();
     }
@@ -201,8 +186,6 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
         creation.query.keeps_tokens ? nullptr : std::make_shared<const fsm::TokenTable>();
     if (creation.query.move) {
         creation.plan.suspension = {true, *creation.query.move};
-        creation.plan.suspension->move.stays_suspended &=
-            node_.metadata.version() >= fsm::suspended_move_version;
         // The source's log time has advanced since its last entry, and that must not extend the
         // tokens' lifetimes.
         creation.plan.tokens_time_ns = node_.clock.utc_ns() + ClockKeeper::utc_tolerance_ns -
@@ -219,9 +202,7 @@ Procedure<bool> StoreCreator::choose_access(Creation& creation) {
     }
     creation.replaces_lost = failure != Failure::none && node_.health.is_lost(replaced);
     if (failure != Failure::none) {
-        if (node_.metadata.version() >= fsm::suspension_version) {
-            creation.plan.suspension.reset();  // only the backup can still say whether it was moved
-        }
+        creation.plan.suspension.reset();  // only the backup can still say whether it was moved
         co_return creation.replaces_lost || creation.check(failure);
     }
     const Replica& replica = *node_.stores.replica_of(replaced);
@@ -327,9 +308,7 @@ Procedure<bool> StoreCreator::freeze_replaced(Creation& creation) {
     }
     v1::FreezeCommand freeze;
     freeze.set_freeze(creation.entry.id);
-    if (node_.metadata.version() >= fsm::suspension_version) {
-        creation.replaced_suspension.encode(*freeze.mutable_expected_suspension());
-    }
+    creation.replaced_suspension.encode(*freeze.mutable_expected_suspension());
     if (creation.plan.tokens) {
         freeze.set_tokens_digest(fsm::digest_of_tokens(*creation.plan.tokens));
     }
@@ -357,8 +336,7 @@ Procedure<bool> StoreCreator::publish(Creation& creation) {
     RAFT_ASSERT(!creation.query.move || replica.summary().is_suspended());
     v1::StoreCommand command;
     command.set_publish(entry.id);
-    command.set_keeps_max_bytes(!creation.query.max_bytes &&
-                                node_.metadata.version() >= fsm::freeze_version);
+    command.set_keeps_max_bytes(!creation.query.max_bytes);
     if (!co_await node_.catalog.commit(creation, command)) {
         co_return false;
     }

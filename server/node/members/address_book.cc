@@ -33,8 +33,7 @@ fsm::ClientAddresses AddressBook::all() const {
 }
 
 void AddressBook::turn(std::int64_t steady_ns) {
-    if (!needs_check_ || !node_.metadata.may_propose() ||
-        node_.metadata.version() < fsm::client_addresses_version) {
+    if (!needs_check_ || !node_.metadata.may_propose()) {
         return;
     }
     const fsm::ClientAddresses& recorded = node_.metadata.catalog()->client_addresses();

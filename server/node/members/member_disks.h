@@ -1,8 +1,8 @@
 // What the members say about their disks, and what follows for a leader: whether it accepts writes,
 // who can take over, and whom it needn't wait for. Raft's safety doesn't depend on it.
 //
-// Owned by the node, on the Raft thread; it is told the time. A member that reports nothing,
-// such as one of an earlier release, counts as healthy.
+// Owned by the node, on the Raft thread; it is told the time. A member that reports nothing
+// counts as healthy.
 #pragma once
 
 #include <cstdint>

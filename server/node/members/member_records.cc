@@ -29,10 +29,6 @@ bool has_settled_members(const raft::Core& core) {
            !core.configuration().is_joint();
 }
 
-bool lists_retired_disks(const raft::Core& core, fsm::Version version) {
-    return version >= fsm::retired_disks_version || !core.configuration().retired_disks.empty();
-}
-
 void MemberRecords::turn(std::int64_t now_ns, fsm::Version version) {
     const raft::Core& core = node_.core();
     version_ = version;
@@ -80,12 +76,14 @@ raft::DiskRecord MemberRecords::disk_record() const {
     const raft::Configuration& current = core.configuration();
     const bool was_admitted = names_disk(core.committed_configuration()) ||
                               (names_disk(current) && current.may_campaign(core.id()));
-    // A node that is still applying its log doesn't know the version yet, so it asks for the
-    // stronger proof.
+    // A directory with old data may have been retired before clusters listed that. A node that is
+    // still applying its log doesn't know the version yet, so it asks for the stronger proof.
+    const bool lists_retired_disks =
+        version_ >= fsm::retired_disks_version || !current.retired_disks.empty();
     return {.committed = core.log().position_at(core.commit_index()),
             .was_admitted = was_admitted,
-            .would_be_listed = was_admitted && (lists_retired_disks(core, version_) ||
-                                                core.has_more_committed() || version_ == 0)};
+            .would_be_listed = was_admitted &&
+                               (lists_retired_disks || core.has_more_committed() || version_ == 0)};
 }
 
 bool MemberRecords::continues(const raft::LogPosition& committed) const {
@@ -111,9 +109,7 @@ void MemberRecords::readmit_members(std::int64_t now_ns) {
         }
         raft::PlannedChange planned =
             raft::plan_new_disk(core.configuration(), replaced->first, replaced->second);
-        if (lists_retired_disks(core, version_)) {
-            raft::retire_disk(core.configuration(), replaced->first, true, planned.next);
-        }
+        raft::retire_disk(core.configuration(), replaced->first, true, planned.next);
         const bool appended =
             planned.error == raft::ChangeError::none &&
             node_.change_configuration(planned.next, now_ns).error == raft::ChangeError::none;

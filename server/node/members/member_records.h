@@ -38,8 +38,6 @@ struct MemberRecordOptions {
 bool is_reachable_address(const std::string& address);
 // Whether the configuration is committed, and no change is halfway.
 bool has_settled_members(const raft::Core& core);
-// Whether the cluster lists the disks that it retires. `version` is the applied one.
-bool lists_retired_disks(const raft::Core& core, fsm::Version version);
 
 class MemberRecords {
  public:

@@ -20,7 +20,6 @@ class MemberRemoval final : public MembershipStores {
     MemberRemoval(const NodeContext& node, const StoreHealth& health)
         : node_(node), health_(health) {}
 
-    fsm::Version version() const override { return node_.metadata.version(); }
     void hand_over() override { node_.metadata.hand_over_leadership(); }
     raft::NodeId leaving() const override;
     std::string removal_refusal() const override;

@@ -286,11 +286,6 @@ bool Membership::another_is_under_way(const Change& change) const {
     });
 }
 
-// Whether all members can read raft::Configuration::rejoins.
-bool Membership::counts_rejoins() const {
-    return stores_.version() >= fsm::rejoin_version || node_.core().configuration().rejoins != 0;
-}
-
 raft::PlannedChange Membership::plan(const Change& change) const {
     const raft::Configuration& now = node_.core().configuration();
     if (!change.remove && !change.is_rejoin()) {
@@ -298,12 +293,7 @@ raft::PlannedChange Membership::plan(const Change& change) const {
     }
     raft::PlannedChange planned = change.remove ? raft::plan_removal(now, change.member.id)
                                                 : raft::plan_rejoin(now, change.member);
-    if (!counts_rejoins()) {
-        planned.next.rejoins = now.rejoins;
-    }
-    if (lists_retired_disks(node_.core(), stores_.version())) {
-        raft::retire_disk(now, change.member.id, false, planned.next);
-    }
+    raft::retire_disk(now, change.member.id, false, planned.next);
     return planned;
 }
 
@@ -315,9 +305,7 @@ std::string Membership::refusal_of(const Change& change, std::int64_t led_ns) co
         return change.remove && !change.tried ? stores_.removal_refusal() : "";
     }
     if (!core.configuration().contains(id)) {
-        return core.configuration().was_removed(id) && !counts_rejoins()
-                   ? member_text(id) + " was removed, and can return once all members are upgraded."
-                   : "";
+        return "";
     }
     if (id == stores_.leaving()) {
         return text_of(raft::ChangeError::pending, id);

@@ -35,7 +35,6 @@ struct MembershipOptions {
 class MembershipStores {
  public:
     virtual ~MembershipStores() = default;
-    virtual fsm::Version version() const = 0;
     // Hands the cluster's leadership to another node.
     virtual void hand_over() = 0;
     // The member whose removal has begun in the stores; 0: none.
@@ -97,7 +96,6 @@ class Membership {
     void try_to_append(Change& change, std::int64_t led_ns);
     raft::PlannedChange plan(const Change& change) const;
     std::string refusal_of(const Change& change, std::int64_t led_ns) const;
-    bool counts_rejoins() const;
     bool is_fulfilled(const Change& change) const;
     bool another_is_under_way(const Change& change) const;
     bool is_over(const Change& change) const {

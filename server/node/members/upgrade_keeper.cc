@@ -53,10 +53,8 @@ bool UpgradeKeeper::tick(std::int64_t steady_ns) {
         report.set_left_ns(*left_ns_);
     }
     for (const raft::PeerStatus& peer : node_.transport.peers()) {
-        if (peer.supported_version > fsm::last_undelayed_version) {
-            node_.transport.send_application(peer.id,
-                                             note.SerializeAsString());  // the next tick retries
-        }
+        // The next tick retries.
+        node_.transport.send_application(peer.id, note.SerializeAsString());
     }
     return status_since(steady_ns - upgrade_report_age_ns_max).left_ns == 0;
 }
@@ -127,8 +125,8 @@ Procedure<bool> UpgradeKeeper::run(Asked<FinishUpgrade>& asked) {
         if (std::optional<std::string> obstacle = upgrade_obstacle(status_since(began_ns))) {
             co_return fail(Failure::conflict, std::move(*obstacle));
         }
-        // The earlier versions rise at once, with a command that only the leader can make.
-        Write raise{.needed_version = fsm::last_undelayed_version};
+        // Only a leader's own command can add what the versions up to this one need.
+        Write raise{.needed_version = fsm::limits_version};
         fsm::encode_version(node_.options.supported_version, raise.command);
         const AskedPointer<Write> written = co_await node_.catalog.write(
             ClusterMetadata::group(), std::move(raise), asked.deadline_ns);

@@ -1,4 +1,4 @@
-// Decides when the cluster version may rise beyond fsm::last_undelayed_version, which rules out a
+// Decides when the cluster version may rise beyond fsm::oldest_served_version, which rules out a
 // rollback to the earlier release.
 //
 // Each member counts down its own --upgrade-delay on its steady clock, and reports the remaining

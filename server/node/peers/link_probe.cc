@@ -7,20 +7,14 @@
 namespace cairn::server {
 namespace {
 
-void encode_report(const LinkProbe::Report& report, std::uint64_t quorum_versions_bytes_max,
-                   v1::Ping& ping) {
+void encode_report(const LinkProbe::Report& report, v1::Ping& ping) {
     if (report.spare_disk_bytes) {
         ping.set_spare_disk_bytes(*report.spare_disk_bytes);
     }
     if (report.versions_bytes_max != UINT64_MAX) {
         ping.set_own_versions_bytes_max(report.versions_bytes_max);
-        if (quorum_versions_bytes_max != UINT64_MAX) {
-            ping.set_past_bytes_max(std::max(report.versions_bytes_max, quorum_versions_bytes_max));
-        }
     }
-    if (report.problem_bits) {
-        ping.set_problem_bits(*report.problem_bits);
-    }
+    ping.set_problem_bits(report.problem_bits);
     ping.set_has_blocked_write(report.has_blocked_write);
     ping.set_is_unready(report.is_unready);
     ping.set_has_wait_queue(true);
@@ -28,23 +22,20 @@ void encode_report(const LinkProbe::Report& report, std::uint64_t quorum_version
 }
 
 LinkProbe::Report decode_report(const v1::Ping& ping) {
-    return {
-        .spare_disk_bytes =
-            ping.has_spare_disk_bytes() ? std::optional(ping.spare_disk_bytes()) : std::nullopt,
-        .versions_bytes_max = ping.has_own_versions_bytes_max() ? ping.own_versions_bytes_max()
-                              : ping.has_past_bytes_max()       ? ping.past_bytes_max()
-                                                                : UINT64_MAX,
-        .has_blocked_write = ping.has_blocked_write(),
-        .problem_bits = ping.has_problem_bits() ? std::optional(ping.problem_bits()) : std::nullopt,
-        .is_unready = ping.is_unready(),
-        .started_utc_ns = ping.started_utc_ns()};
+    return {.spare_disk_bytes =
+                ping.has_spare_disk_bytes() ? std::optional(ping.spare_disk_bytes()) : std::nullopt,
+            .versions_bytes_max =
+                ping.has_own_versions_bytes_max() ? ping.own_versions_bytes_max() : UINT64_MAX,
+            .has_blocked_write = ping.has_blocked_write(),
+            .problem_bits = ping.problem_bits(),
+            .is_unready = ping.is_unready(),
+            .started_utc_ns = ping.started_utc_ns()};
 }
 
 }  // namespace
 
 void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-                     std::int64_t now_ns, const Report& own,
-                     std::uint64_t quorum_versions_bytes_max) {
+                     std::int64_t now_ns, const Report& own) {
     last_round_ns_ = now_ns;
     std::erase_if(links_, [&](const auto& link) {
         return std::ranges::find(members, link.first) == members.end();
@@ -59,7 +50,7 @@ void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stabl
         link.pinged_ns = now_ns;
         link.number = ++next_number_;
         note_.Clear();
-        encode_report(own, quorum_versions_bytes_max, *note_.mutable_ping());
+        encode_report(own, *note_.mutable_ping());
         note_.mutable_ping()->set_number(link.number);
         note_.mutable_ping()->set_hears_you(hears(link, now_ns));
         note_.mutable_ping()->set_stable_index(stable_index);

@@ -23,9 +23,9 @@ class LinkProbe {
         std::optional<std::uint64_t> spare_disk_bytes = {};  // see HistorySpace::spare_bytes()
         std::uint64_t versions_bytes_max = UINT64_MAX;       // see DiskPlan
         bool has_blocked_write = false;                      // see DiskUse
-        std::optional<std::uint64_t> problem_bits = {};      // none: it is an earlier release
+        std::uint64_t problem_bits = 0;                      // see NodeProblems::kind_bits()
         bool is_unready = false;
-        std::int64_t started_utc_ns = 0;  // 0: it is an earlier release
+        std::int64_t started_utc_ns = 0;
     };
 
     struct Restart {
@@ -58,7 +58,7 @@ class LinkProbe {
     // Call it when is_due().
     // `members` include this node; `stable_index` is the last index on its disk.
     void tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-              std::int64_t now_ns, const Report& own, std::uint64_t quorum_versions_bytes_max);
+              std::int64_t now_ns, const Report& own);
     bool is_due(std::int64_t now_ns) const { return now_ns - last_round_ns_ >= interval_ns; }
     // `now_ns` is the exact time of arrival. Messages from other nodes than members are ignored.
     void on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t now_ns);

@@ -6,8 +6,7 @@
 //
 // A store wakes with a request, a message, its next deadline, or another report from a member. All
 // stores wake when a member's heartbeats stop or resume. They wake before an election timeout has
-// passed. Each node decides for itself. Members of earlier releases report nothing, and so keep all
-// stores awake.
+// passed. Each node decides for itself.
 //
 // Owned by the node, on the Raft thread. All times are steady.
 #pragma once

@@ -11,7 +11,7 @@ void CommitSaver::tick(std::int64_t steady_ns) {
     const bool is_urgent = addresses != saved_addresses_ || tombstones() != saved_.tombstones;
     bool is_quiet = true;
     node_.stores.for_each_awake([&](const Replica& replica) {
-        const raft::CommittedEntry now = committed_of(replica);
+        const raft::CommittedEntry now = replica.lineage().committed();
         const raft::CommittedEntry saved = saved_.committed[replica.id()];
         if (now.index > saved.index) {
             is_quiet = std::exchange(unsaved_[replica.id()], now.index) == now.index && is_quiet;
@@ -47,20 +47,12 @@ void CommitSaver::tick(std::int64_t steady_ns) {
     }
 }
 
-// Until the cluster version rises, an earlier release must be able to read the file.
-raft::CommittedEntry CommitSaver::committed_of(const Replica& replica) const {
-    const bool is_readable =
-        node_.metadata.version() >= fsm::freeze_version || replica.id() == ClusterMetadata::group();
-    return is_readable ? replica.lineage().committed() : raft::CommittedEntry();
-}
-
 // The deletion must be in this node's log, because the tools compare the catalog with the files.
 StoreSet::Tombstones CommitSaver::tombstones() const {
     StoreSet::Tombstones tombstones = node_.stores.tombstones();
     std::erase_if(tombstones, [this](const auto& each) {
         return !saved_tombstones_.contains(each.first) &&
-               (node_.metadata.version() < fsm::tombstones_version ||
-                each.second > node_.metadata.core().log().stable_index());
+               each.second > node_.metadata.core().log().stable_index();
     });
     return tombstones;
 }
@@ -69,7 +61,7 @@ CommitSaver::Positions CommitSaver::collect() const {
     Positions positions;
     positions.tombstones = tombstones();
     for (const Replica* const replica : node_.stores.on_disk()) {
-        positions.committed[replica->id()] = committed_of(*replica);
+        positions.committed[replica->id()] = replica->lineage().committed();
         const auto [index, term] = replica->lineage().committed();
         if (raft::LogEnd{term, index} < replica->core().lost_end()) {
             positions.lost[replica->id()] = replica->core().lost_end();

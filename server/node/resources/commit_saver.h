@@ -31,7 +31,6 @@ class CommitSaver {
         StoreSet::Tombstones tombstones;
     };
 
-    raft::CommittedEntry committed_of(const Replica& replica) const;
     StoreSet::Tombstones tombstones() const;
     Positions collect() const;
 

@@ -27,15 +27,7 @@ std::uint64_t StoreMemory::level_of(std::uint64_t limit, const SizeOf& size_of) 
 
 fsm::Limits StoreMemory::set_limits(const MemberLimits& members) {
     limits_ = members.wanted({});
-    const fsm::Limits voters = members.wanted(node_.metadata.limits());
-    // The limits in the log may be an earlier release's, which gave each store a fixed part. Those
-    // stay until all members can evict, and are no reason to do so.
-    fsm::Limits wanted = voters;
-    if (node_.metadata.version() < fsm::eviction_version && node_.stores.all().size() > 1) {
-        wanted = fsm::smallest_of(voters, node_.metadata.limits());
-        wanted.data_bytes_max = voters.data_bytes_max;
-    }
-    return wanted;
+    return members.wanted(node_.metadata.limits());
 }
 
 void StoreMemory::turn(std::int64_t steady_ns) {
@@ -90,8 +82,7 @@ void StoreMemory::evict(std::int64_t steady_ns) {
         const bool has_too_much = versions(replica) > level.versions_bytes_max ||
                                   outcomes(replica) > level.outcomes_max ||
                                   outcome_bytes(replica) > level.outcome_bytes_max;
-        if ((!has_expired && !has_too_much) ||
-            replica.summary().version() < fsm::eviction_version || !replica.may_propose() ||
+        if ((!has_expired && !has_too_much) || !replica.may_propose() ||
             evictions_.contains(replica.id())) {
             return;
         }

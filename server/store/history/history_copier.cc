@@ -42,11 +42,10 @@ Procedure<Failure> send_history_part(raft::Transport& transport, raft::NodeId me
 
 }  // namespace
 
-void HistoryCopier::turn(fsm::Version cluster_version, std::int64_t now_ns) {
+void HistoryCopier::turn(std::int64_t now_ns) {
     next_round_ns_ = next_turn::never;
     const history::ArchiveStatus& status = keeper_.status();
-    if (peer_ != 0 || !keeper_.is_on() || !status.missing_after || !keeper_.is_status_current() ||
-        cluster_version < fsm::history_version) {
+    if (peer_ != 0 || !keeper_.is_on() || !status.missing_after || !keeper_.is_status_current()) {
         return;
     }
     if (std::exchange(until_, status.oldest.place) != until_) {

@@ -26,7 +26,7 @@ class HistoryCopier {
           reads_(reads),
           procedures_(procedures) {}
 
-    void turn(fsm::Version cluster_version, std::int64_t now_ns);
+    void turn(std::int64_t now_ns);
     std::int64_t next_turn_ns() const { return next_round_ns_; }
     // Otherwise no member that can be reached has more for this node.
     bool is_copying() const { return peer_ != 0 || !keeper_.is_status_current(); }

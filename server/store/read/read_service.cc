@@ -336,12 +336,7 @@ void ReadService::serve(const fsm::StateMachine& data, Read& read) {
             ++statistics_.served[static_cast<std::size_t>(request->served.consistency)];
         }
     });
-    if (asks<ReadRanges, GetLease, ListLeases>(read) && data.version() < fsm::etcd_version) {
-        with_request(read, [](auto& request) {
-            request->error = no_etcd_yet;
-            answer(request, Failure::unsupported);
-        });
-    } else if (Poll* const get = std::get_if<Poll>(&read.request)) {
+    if (Poll* const get = std::get_if<Poll>(&read.request)) {
         serve_get(data, *get, read);
     } else {
         std::visit([&](auto& request) { serve(data, request); }, read.request);
@@ -417,8 +412,7 @@ void ReadService::serve(const fsm::StateMachine& data, AskedPointer<GetOutcome>&
     const GetOutcome& query = get->query;
     get->served.now_utc_ns = now_utc_ns();
     get->answer = {
-        fsm::find_outcome(data, {query.idempotency_key, query.fingerprint}, query.sender),
-        data.version()};
+        fsm::find_outcome(data, {query.idempotency_key, query.fingerprint}, query.sender)};
     answer(get);
 }
 

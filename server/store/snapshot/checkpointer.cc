@@ -15,10 +15,8 @@ bool Checkpointer::is_possible(raft::Index snapshot_index) const {
     // The indexes leap after an inherited state, so a replay couldn't tell that entries are
     // missing.
     const bool has_own_snapshot = snapshot_index > node_.core().configuration().inherited_index;
-    // Earlier releases load all entries after the snapshot into memory, which may not hold them.
-    return can_read_log_ && state_.summary().version() >= fsm::checkpoints_version &&
-           has_own_snapshot && fill() < fill_max && trimmer_.continues(snapshot_index) &&
-           storage_.log_state() == raft::LogState::intact;
+    return can_read_log_ && has_own_snapshot && fill() < fill_max &&
+           trimmer_.continues(snapshot_index) && storage_.log_state() == raft::LogState::intact;
 }
 
 void Checkpointer::begin(const SnapshotPreparation& preparation) {

@@ -38,7 +38,7 @@ class WaitQueue {
     static constexpr std::size_t waiters_max = 65'536;
     // The next waiter tries if the write of a granted one hasn't been applied after this time.
     static constexpr std::int64_t grant_ns = 1000 * ns_per_ms;
-    static constexpr int counts_max = 1000;              // in one CountReply
+    static constexpr int counts_max = 1000;  // in one CountReply
 
     // What a node has yet to be sent.
     struct Outbox {
@@ -140,8 +140,8 @@ class WaitQueue {
     const raft::NodeId self_;
     Queues queues_;
     Waiters waiters_;
-    std::set<std::string, std::less<>> changed_;  // the names to advance
-    std::vector<Id> new_waiters_;                 // their keys have to be looked up
+    std::set<std::string, std::less<>> changed_;            // the names to advance
+    std::vector<Id> new_waiters_;                           // their keys have to be looked up
     std::map<fsm::TokenId, std::size_t> counts_by_sender_;  // none is 0
     SavedPositions saved_positions_;
     std::map<raft::NodeId, std::int64_t> heard_ns_;

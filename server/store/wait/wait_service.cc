@@ -93,14 +93,13 @@ void WaitService::on_peer_disconnected(raft::NodeId peer) {
     }
     if (peer == queue_node_) {
         send_again();
-    } else if (queue_node_ == self_ && store_.core.is_leader()) {
+    } else if (queue_node_ == self_) {
         queue_.drop(peer, store_.clock.steady_ns());
     }
 }
 
 void WaitService::follow_leader(std::int64_t now_ns) {
-    const raft::NodeId leader = store_.core.leader_id();
-    const raft::NodeId node = store_.host.without_wait_queue.contains(leader) ? self_ : leader;
+    const raft::NodeId node = store_.core.leader_id();
     if (term_ == store_.core.term() && queue_node_ == node) {
         return;
     }

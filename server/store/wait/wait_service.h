@@ -2,8 +2,7 @@
 // (WaitingWrites), and the leader decides their order (WaitQueue). This class connects the two.
 // Waiting needs no log entry, and no message between a waiter's arrival and its turn.
 //
-// Each term has a new queue, in which the nodes enqueue their waiters again. A leader of an earlier
-// release has no queue, so its followers order their own waiters, and race each other.
+// Each term has a new queue, in which the nodes enqueue their waiters again.
 //
 // Owned by the replica, on the Raft thread. Arguments passed by reference must outlive it.
 #pragma once
@@ -54,7 +53,7 @@ class WaitService {
     void on_peer_disconnected(raft::NodeId peer);
     void on_applied(const raft::Entry& entry, const fsm::Output& output) {
         if (queue_.size() != 0 && entry.kind == raft::EntryKind::command &&
-                   output.status == fsm::Status::ok && !output.replayed) {
+            output.status == fsm::Status::ok && !output.replayed) {
             queue_.on_succeeded(entry.payload.view());
         }
     }
@@ -72,7 +71,7 @@ class WaitService {
     std::size_t queued_waiter_count() const { return queue_.size(); }
 
  private:
-    // Starts over if the term has changed, or the node that has the queue.
+    // Starts over if the term has changed, or the leader.
     void follow_leader(std::int64_t now_ns);
     void send_again();
     void receive(raft::NodeId from, const v1::WaitNote& note, std::int64_t now_ns);

@@ -25,7 +25,7 @@ bool HeldReplies::has_room(raft::NodeId peer, fsm::TokenId owner,
 }
 
 void HeldReplies::add(raft::NodeId peer, fsm::TokenId owner, std::string& note,
-                      std::int64_t deadline_ns, bool may_batch) {
+                      std::int64_t deadline_ns) {
     Peer& to = peers_[peer];
     to.bytes += note.size();
     bytes_ += note.size();
@@ -34,7 +34,7 @@ void HeldReplies::add(raft::NodeId peer, fsm::TokenId owner, std::string& note,
         const Writer writer{owner, limits_.is_large(note.size())};
         to.bytes_of_others[writer] += note.size();
         to.others.push(writer, {std::move(note), deadline_ns});
-    } else if (may_batch && !held.empty() &&
+    } else if (!held.empty() &&
                held.back().bytes.size() + note.size() <= limits_.batch_bytes_max()) {
         held.back().bytes += note;  // protobuf merges concatenated messages
         held.back().deadline_ns = std::max(held.back().deadline_ns, deadline_ns);

@@ -24,10 +24,8 @@ class HeldReplies {
 
     // Whether a write that returns this much may be proposed now. A short reply always has room.
     bool has_room(raft::NodeId peer, fsm::TokenId owner, std::size_t returned_bytes) const;
-    // `note` is a serialized PeerNote; its memory may be taken. With `may_batch` it can share a
-    // message with others.
-    void add(raft::NodeId peer, fsm::TokenId owner, std::string& note, std::int64_t deadline_ns,
-             bool may_batch);
+    // `note` is a serialized PeerNote; its memory may be taken. It can share a message with others.
+    void add(raft::NodeId peer, fsm::TokenId owner, std::string& note, std::int64_t deadline_ns);
     // Sends what the connections take, and drops what nobody waits for any more.
     void send(std::int64_t now_ns);
     void drop(raft::NodeId peer);

@@ -302,7 +302,7 @@ std::span<WriteQueue::Pending> WriteQueue::first_batch_of(std::span<Pending> wri
     for (std::size_t bytes = 0; count < count_max; ++count) {
         const Write& query = writes[count].asked->query;
         bytes += query.command.size() + query.request_id.size() + query.trace_id.size();
-        if (!has_batches_ || bytes > limits_.batch_bytes_max()) {
+        if (bytes > limits_.batch_bytes_max()) {
             break;
         }
     }
@@ -517,10 +517,7 @@ void WriteQueue::reply_to_peer(const Pending& write, Failure failure, const fsm:
         fsm::encode_output(*output, *reply.mutable_output());
     }
     fsm::serialize_into(note_, note_bytes_);
-    replies_.add(write.origin, write.writer.owner, note_bytes_, write.deadline_ns, has_batches_);
-    if (!has_batches_) {
-        send_held_replies();
-    }
+    replies_.add(write.origin, write.writer.owner, note_bytes_, write.deadline_ns);
 }
 
 }  // namespace cairn::server

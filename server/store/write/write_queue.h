@@ -52,8 +52,6 @@ class WriteQueue {
     void on_forward_reply(raft::NodeId from, v1::ForwardReply& reply, std::int64_t now_ns);
     void on_peer_disconnected(raft::NodeId peer);
 
-    // Whether the forwarded writes of a turn can share a message, and their replies, too.
-    void allow_batches(bool is_allowed) { has_batches_ = is_allowed; }
     std::int64_t next_turn_ns() const;
     Gathering& gathering() { return gathering_; }
 
@@ -170,9 +168,8 @@ class WriteQueue {
     std::vector<Pending> queued_;                       // since the last proposal
     FairQueue<Line, Pending> waiting_;  // for their turn, or for room on the way to the leader
     bool may_hold_peers_writes_ = false;
-    bool has_applied_ = false;       // since waiting_ was last served
-    std::vector<Pending> starting_;  // while queued_ is proposed or forwarded; keeps its memory
-    bool has_batches_ = false;
+    bool has_applied_ = false;        // since waiting_ was last served
+    std::vector<Pending> starting_;   // while queued_ is proposed or forwarded; keeps its memory
     Gathering gathering_;             // of queued_, on the leader
     std::deque<Pending> committing_;  // by term, then index
     std::deque<Pending> forwarded_;   // by forward_id

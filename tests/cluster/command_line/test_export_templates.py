@@ -120,8 +120,9 @@ def test_an_edit_keeps_the_encoding(cluster, directory, name):
         assert path.read_bytes() == text.replace("1", "2").encode(encoding)
     (path := folder.home / "unmarked.json").write_bytes('{"a":1}'.encode("utf-16-le"))
     for status, *command in ((1, "sync", path, name), (0, "set", f"{name}/a.json", "--file", path),
-                             (0, "export", name, "--output", path)):
+                             (1, "export", name, "--output", path)):
         assert "UTF-16 without a byte order mark" in folder.cairn(*command, status=status)
+    assert path.read_bytes() == '{"a":1}'.encode("utf-16-le")
 
 
 def test_other_parsers_agree_after_random_edits(cluster, directory, name):

@@ -328,7 +328,8 @@ def test_unreadable_usage_refuses_nothing() -> None:
     def respond(request) -> None:
         path = request.path.split("?")[0]
         if path == "/v1/whoami":
-            request.answer(200, {"store": "default", "token": {"grants": [{"access": "write", "prefix": "K", "max_bytes": 1}]}})
+            request.answer(200, {"store": "default",
+                                 "token": {"grants": [{"access": "write", "prefix": "K", "max_bytes": 1}]}})
         else:
             request.answer(403 if path == "/v1/usage" else 200, {"max_value_bytes": 900})
 

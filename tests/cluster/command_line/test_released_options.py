@@ -34,9 +34,9 @@ LISTED = {  # in the help of each command
     "completion": "",
 }
 REMOVED = ("header-timeout-ms body-timeout-ms write-timeout-ms idle-timeout-ms linger-timeout-ms websocket-idle-timeout-ms "
-           "large-body-timeout-ms min-bytes-per-second max-stream-queue-bytes max-large-body-bytes max-large-body-work-bytes "
-           "max-large-bodies-waiting max-long-polls max-header-bytes max-message-bytes max-socket-subscriptions "
-           "max-socket-commands").split()
+           "large-body-timeout-ms min-bytes-per-second max-stream-queue-bytes max-large-body-bytes "
+           "max-large-body-work-bytes max-large-bodies-waiting max-long-polls max-header-bytes max-message-bytes "
+           "max-socket-subscriptions max-socket-commands").split()
 
 
 def variable(option):

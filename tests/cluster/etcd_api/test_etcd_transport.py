@@ -217,7 +217,7 @@ def test_gzip_messages(etcd_cluster, name):
         assert put(bytes(8 * MIB)) == TOO_LARGE
         assert put(bytes(8 * MIB), lambda data: data[:-4] + struct.pack("<I", 100))[0] == INTERNAL
         for change in (lambda data: b"", lambda data: data[:12], lambda data: data[:-8] + bytes(4) + data[-4:],
-                       lambda data: data[:10] + b"\xff" + data[11:]):
+                       lambda data: data[:10] + b"\xff" + data[11:], lambda data: data + data):
             assert put("damaged", change)[0] == INTERNAL
         assert client.call("Range", key=name).messages("Range")[0]["kvs"][0]["value"] == b"named"
 

@@ -6,13 +6,10 @@ import cluster as harness
 from client import wait_until
 from recordings import VERSIONS, recorded, unpack
 
-VERSION = int(VERSIONS[-2])
-# These tests use a feature of this version. An entry has no effect once there is a later one.
-NEWER = {25: (
-    "test_readme", "test_python_client_examples", "test_a_comment_is_wherever_the_author_is",
-    "test_each_command_that_writes_takes_a_comment", "test_ten_thousand_operations_apply_at_one_index",
-    "test_each_command_takes_one_transaction", "test_an_undo_is_one_transaction", "test_conflicts_can_be_skipped",
-    "test_a_copy_overwrites_and_prunes_only_on_request", "test_copy_a_folder", "test_rename_a_folder")}
+OLDEST_SERVED_VERSION = 25
+VERSION = max(int(VERSIONS[-2]), OLDEST_SERVED_VERSION)
+# The names of the tests that use a feature of a version. An entry has no effect once there is a later one.
+NEWER = {}
 # These need a new cluster. The ones here come from `cairn recover`, which raises the indexes, keeps the old files,
 # and retires the ids of the other members.
 NEW_CLUSTER = (

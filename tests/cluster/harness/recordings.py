@@ -112,9 +112,9 @@ def open_recorded(make_cluster, recording, size=3, serves_etcd=False):
 
 
 def start_upgrading(cluster):
-    """Starts all nodes so that the cluster version rises at once, and the history keeps the aging recorded changes."""
+    """Starts all nodes so that the history keeps the aging recorded changes."""
     for node in cluster.nodes:
-        node.start("--history", "36500d", "--upgrade-delay", "0", told_the_cluster=False)
+        node.start("--history", "36500d", told_the_cluster=False)
     cluster.wait_ready()
 
 

@@ -47,9 +47,6 @@ class Request(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    def reject_parameter(self, name):
-        self.answer(400, {"detail": f'The query parameter "{name}" is not supported here.', "outcome": "not_applied"})
-
     def stream(self, *messages):
         self.answer(200, "".join(json.dumps(message) + "\n" for message in messages).encode())
 
@@ -66,7 +63,7 @@ def proxy(node, before=lambda request: None, edit=str):
 
 
 def small_node(node, before=lambda request: None):
-    """Like proxy(), but it takes 128 operations and makes no plans. So a few values make a command plan and write in steps."""
+    """Like proxy(), but it takes 128 operations and makes no plans. So a command plans, and writes in steps."""
     def respond(request):
         path = request.path.partition("?")[0]
         if path in ("/v1/undo", "/v1/revert", "/v1/copy", "/v1/rename"):

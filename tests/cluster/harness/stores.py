@@ -129,12 +129,7 @@ def admin(cluster):
 
 
 def add_store(client, name, **fields):
-    """A new cluster has stores once its leader has heard from all members."""
-    def answered():
-        answer = client.request("POST", "/v1/stores", {"name": name, **fields})
-        return not (answer.status == 503 and answer.json["reason"] == "cluster_too_old") and answer
-
-    return eventually(answered, "the cluster supports stores")
+    return client.request("POST", "/v1/stores", {"name": name, **fields})
 
 
 def create(cluster, name, **fields):

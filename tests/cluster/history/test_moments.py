@@ -397,7 +397,7 @@ def test_a_moment_in_an_outage_is_in_doubt_after_a_reboot_has_corrected_the_cloc
             assert sorted(map(int, re.findall(r"index (\d+)", refused.stderr))) == [before, behind], refused
 
 
-def test_an_old_command_line_reverts_to_the_later_meaning_of_a_duration(make_cluster):
+def test_a_revert_refuses_a_duration_with_two_meanings(make_cluster):
     for jump in (-HOUR, HOUR):
         node, shift = node_with_clocks(make_cluster)
         indexes = []
@@ -406,9 +406,6 @@ def test_an_old_command_line_reverts_to_the_later_meaning_of_a_duration(make_clu
             shift(seconds, seconds)
         shift(seconds + jump, seconds)
         by_stamps, by_running_time = indexes[0 if jump < 0 else 2], indexes[1]
-        # Its revert takes the index from this request, and ignores `other_index`.
-        pinned = ask(node, "/v1/values", limit=1, keys_only="true", at="10m", timeout="10s")
-        assert pinned.json["index"] == max(by_stamps, by_running_time), pinned
         assert ask(node, "/v1/values", limit=1, keys_only="true", at="10m").json["index"] == by_stamps
         refused = cairn(node, "revert", "--all", "--to", "10m")
         assert re.findall(r"index (\d+)", refused.stderr) == [str(by_stamps), str(by_running_time)], refused

@@ -50,8 +50,9 @@ ROWS = (
     Row("store_no_leader", sicknesses.damaged_store, "CairnStoreNoLeader", None, "ready", long=("all",)),
     Row("history_short", sicknesses.short_history, "CairnHistoryShort", "ready", "ready", long=("all",)),
 )
-# These are brief, or leave no way to ask the node. See node_health_test.cc, test_sick_node.py and test_revocation.py.
-TESTED_ELSEWHERE = {"catching_up", "behind", "store_suspended", "admin_token_revoked"}
+# These are brief, or leave no way to ask the node. See node_health_test.cc, test_sick_node.py, test_revocation.py
+# and test_recorded_crashes.py.
+TESTED_ELSEWHERE = {"catching_up", "behind", "store_suspended", "admin_token_revoked", "old_data"}
 
 
 def test_the_table_has_every_kind(make_cluster):

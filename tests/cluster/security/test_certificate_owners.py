@@ -1,12 +1,10 @@
 """A certificate has one owner. Taking something away never gives a credential a new right."""
 import contextlib
 import json
-import os
 import pathlib
 import random
 import shutil
 import subprocess
-import unittest
 
 import cluster as harness
 import etcd
@@ -14,7 +12,6 @@ import stores
 import users
 from audit_log import AuditLog
 from backups import crc32c
-from old_release import cluster_version_of
 from program import needs
 from stores import StoreClient, eventually, expect
 
@@ -196,11 +193,10 @@ def test_a_restored_cluster_knows_the_bound_names(make_cluster, directory):
 
     expect(secured.admin().request("DELETE", "/v1/stores/red"), 200)
     bound = expect(secured.bind("root", "default"), 201).json
-    back_up_and_restore()  # without users, the backup has an earlier format, and only the token shows the name
+    back_up_and_restore()
     users.enable(secured.etcd_admin())
     secured.node.wait_for_log(WARNING)
     expect(secured.admin().request("DELETE", f"/v1/tokens/{bound['id']}"), 200)
-    eventually(lambda: not pathlib.Path(secured.node.data_dir, "bound-certificates").read_bytes(), "it is recorded")
     back_up_and_restore()
     assert not secured.rights("root")
 
@@ -408,34 +404,3 @@ def test_a_certificate_user_can_delete_a_damaged_store(make_cluster, directory):
     expect(secured.reserve("alice"), 200)
     expect(secured.bind("alice", "red"), 201)
     check_damaged_store(secured, "root", "alice")
-
-
-@harness.with_old_release
-def test_a_pair_from_the_old_release_becomes_safe(make_cluster, directory):
-    old = os.environ.get("OLD_CAIRN")
-    if not old or cluster_version_of(old) != 22:
-        raise unittest.SkipTest("only a release of cluster version 22 can make this pair; pass one to tests/run --upgrade")
-
-    def old_cluster(*arguments, **options):
-        cluster = make_cluster(*arguments, **options)
-        cluster.nodes[0].program = old
-        return cluster
-
-    secured = Secured(old_cluster, directory)
-    saved = pathlib.Path(secured.node.data_dir, "bound-certificates")
-    users.enable(secured.etcd_admin())
-    for name in ("alice", "bob"):
-        users.add_user(secured.etcd_admin(), name, roles=["root"])
-    bound, _ = (expect(secured.bind(name, "red"), 201).json for name in ("root", "bob"))
-    for secured.node.program in (harness.binary, old, harness.binary):
-        secured.restart()
-        eventually(saved.exists, "the names are saved")
-    secured.node.wait_for_log(WARNING)
-    expect(secured.admin("red").request("DELETE", f"/v1/tokens/{bound['id']}"), 200)
-    assert not secured.rights("root")
-    secured.restart()
-    assert not secured.rights("root") and secured.admin().request("GET", "/v1/cluster").json["cluster_version"] == 22
-    expect(secured.admin().request("POST", "/v1/cluster/upgrade"), 200)
-    eventually(lambda: not saved.read_bytes(), "the catalog has the names")
-    check_damaged_store(secured, "alice", "bob")
-    assert not secured.rights("root")

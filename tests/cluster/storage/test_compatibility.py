@@ -280,14 +280,6 @@ def test_an_upgraded_cluster_knows_a_majority_that_was_deleted(make_cluster):
         cluster.stop()
 
 
-def test_a_token_for_backups_waits_for_the_upgrade(make_cluster):
-    cluster = open_recorded(make_cluster, "8", size=2)  # the third member hasn't been upgraded
-    start(cluster, cluster.nodes)
-    cluster.wait_ready()
-    answer = cluster.leader().client().request("POST", "/v1/tokens", {"name": "a", "grants": [{"access": "backup"}]})
-    assert answer.status == 503 and "Tokens for backups are not available yet" in answer.json["detail"], answer
-
-
 def test_a_recorded_token_for_backups(make_cluster):
     cluster = open_recorded(make_cluster, VERSIONS[-1])
     start(cluster, cluster.nodes)

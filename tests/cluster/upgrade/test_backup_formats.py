@@ -5,7 +5,9 @@ import pathlib
 import stores
 from backups import new_cluster
 from cluster_backups import cairn, new_store
+from program import run
 from recordings import VERSIONS, recorded, values_of
+from stand_in import StandIn
 from stores import expect
 
 
@@ -33,6 +35,26 @@ def test_a_download_has_all_data_in_the_current_format(make_cluster, directory):
         assert values_of(copy) == values_of(cluster.nodes[0])
         for path in ("/v1/history/large/0", "/v1/history/large/3", "/v1/history/tied"):
             assert copy.client().request("GET", path).json["versions"] == client.request("GET", path).json["versions"]
+
+
+def test_a_download_has_no_recent_events(make_cluster):
+    client = make_cluster(1).nodes[0].client()
+    for number in range(50):
+        client.put("a", f"<version {number}>")
+    body, _ = download(client)
+    assert 0 < body.count(b"<version ") == len(client.request("GET", "/v1/history/a").json["versions"]) < 50
+
+
+def test_the_command_line_asks_the_last_release_for_all_data(directory):
+    asked = []
+
+    def respond(request):
+        asked.append((request.path.partition("?")[0], request.headers["Cairn-Max-Version"]))
+        request.answer(400, {"detail": "No."})
+
+    with StandIn(respond) as node:
+        run("backup", f"{directory}/backup", "--store", "shop", "--endpoint", f"127.0.0.1:{node.port}")
+    assert ("/v1/cluster/backup", VERSIONS[-1]) in asked, asked
 
 
 def test_the_oldest_format_keeps_the_name_of_its_store(make_cluster):

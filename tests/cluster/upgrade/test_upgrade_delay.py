@@ -1,26 +1,26 @@
 """The cluster version rises only after --upgrade-delay, or by `cairn upgrade finish`."""
 import datetime
-import functools
 import os
 import pathlib
 import time
+import unittest
 
-import cluster as harness
-import etcd
 import stores
 from backups import new_cluster, recover
 from cluster_backups import cairn
 from program import refused, run
+from previous_version import OLDEST_SERVED_VERSION
 from recordings import VERSIONS, recorded, recorded_token, unpack
-from sample_users import add_samples, add_user, check_has_no_users, check_samples
 from stores import eventually, expect
 
-OLD, NEW = 20, int(VERSIONS[-1])
+OLD, NEW = OLDEST_SERVED_VERSION, int(VERSIONS[-1])
 
 
-def upgraded_cluster(make_cluster, serves_etcd=False):
+def upgraded_cluster(make_cluster):
     """Three nodes of this program, with the data and the cluster version of the earlier release."""
-    cluster = make_cluster(3, ["--rejoin"], start=False, etcd=serves_etcd)
+    if OLD == NEW:
+        raise unittest.SkipTest("this release has no newer cluster version than the last one")
+    cluster = make_cluster(3, ["--rejoin"], start=False)
     first = cluster.nodes[0]
     unpack(recorded(str(OLD), "node-1.tar.xz"), first.data_dir)
     first.data_dir = os.path.join(first.data_dir, "data")
@@ -46,7 +46,6 @@ def restart(cluster, node, *options):
     cluster.wait_ready()
 
 
-@harness.quick
 def test_an_operator_finishes_the_upgrade(make_cluster):
     cluster = upgraded_cluster(make_cluster)
     first, second, third = cluster.nodes
@@ -54,10 +53,8 @@ def test_an_operator_finishes_the_upgrade(make_cluster):
     assert 23 * 3600 < datetime.datetime.fromisoformat(until).timestamp() - time.time() <= 24 * 3600, until
     shown = cairn(cluster, "status").stdout
     assert f"from cluster version {OLD} to {NEW}; you can go back until" in shown and "cairn upgrade finish" in shown, shown
-    stores.create(cluster, "shop")
-    expect(first.client().request("PATCH", "/v1/stores/shop", {"suspended": True}), 503, "cluster_too_old")
 
-    newer = make_cluster(1).nodes[0].client().request("GET", "/v1/cluster/backup", headers={"Cairn-Max-Version": str(NEW)})
+    newer = make_cluster(1).nodes[0].client().request("GET", "/v1/cluster/backup")
     file = pathlib.Path(cluster.directory, "newer")
     file.write_bytes(newer.body)
     assert "cairn upgrade finish" in cairn(cluster, "store", "restore", "newer", file, status=None).stderr
@@ -78,30 +75,6 @@ def test_an_operator_finishes_the_upgrade(make_cluster):
     cairn(cluster, "store", "restore", "newer", file)
 
 
-def test_users_wait_for_the_upgrade(make_cluster):
-    def check_is_refused(node, method):
-        with etcd.client(node) as client:
-            error = etcd.error_of(client.call, method, name="early", **({"password": "x"} if "user" in method else {}))
-        assert error.code == etcd.UNAVAILABLE and "cairn upgrade finish" in error.message, error
-
-    cluster = upgraded_cluster(make_cluster, serves_etcd=True)
-    newer, file = make_cluster(1, etcd=True), pathlib.Path(cluster.directory, "newer")
-    with etcd.client(newer.nodes[0]) as client:
-        add_user(client, "alice", None)
-    cairn(newer, "backup", file)
-    assert "cairn upgrade finish" in cairn(cluster, "store", "restore", "newer", file, "--keep-tokens", status=None).stderr
-    # Each request waits some seconds for the version, so they run at the same time.
-    for finish in [harness.in_background(functools.partial(check_is_refused, node, method))
-                   for node in cluster.nodes for method in ("auth/user/add", "auth/role/add")]:
-        finish()
-    check_has_no_users(cluster.nodes[0], cluster.token)
-    assert versions(cluster) == {OLD} and "newer" not in stores.listed(stores.admin(cluster))
-    cairn(cluster, "upgrade", "finish")
-    with etcd.client(cluster.nodes[0]) as client:
-        add_samples(client)
-    check_samples(cluster.nodes[1])
-
-
 def test_the_longest_delay_counts(make_cluster):
     cluster = upgraded_cluster(make_cluster)
     for node, delay in zip(cluster.nodes, ("never", "0", "0")):
@@ -120,7 +93,7 @@ def test_the_longest_delay_counts(make_cluster):
 
 def test_new_and_restored_clusters_have_the_newest_version(make_cluster):
     assert versions(make_cluster(3, ["--upgrade-delay", "never"])) == {NEW}
-    for version in ("1", str(OLD)):
+    for version in ("1", "20"):
         assert versions(new_cluster(make_cluster, recorded(version, "backup"), 3, "--drop-tokens")) == {NEW}
 
 

@@ -156,10 +156,6 @@ TEST_CASE("etcd: from version 20 on, a list can have 10,000 operations") {
     EtcdTeams teams;
     CHECK(teams.refusal(ranges(10'000)) == Refusal::none);
     CHECK(teams.refusal(ranges(10'001)) == Refusal::too_many_operations);
-    CHECK(version_of(ranges(128)) == etcd_version);
-    CHECK(version_of(ranges(129)) == large_txn_version);
-    const RequestOp hundred = nested_op(ranges(100));
-    CHECK(version_of(txn_of({hundred, hundred, hundred})) == large_txn_version);
 }
 
 TEST_CASE("etcd: before version 11, a write deletes, ties or looks at no more than 10,000 keys") {

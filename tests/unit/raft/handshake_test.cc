@@ -242,7 +242,7 @@ TEST_CASE("handshake: who doesn't know the cluster version is refused") {
     expected.cluster_version = 2;
     CHECK(validate_hello(hello, expected) == HandshakeReason::unsupported_version);
     CHECK(refusal_text(HandshakeReason::unsupported_version, hello, expected) ==
-          "node 1 supports cluster version 1, but this cluster uses version 2; upgrade Cairn on "
+          "node 1 supports cluster version 1, but its peer needs version 2; upgrade Cairn on "
           "node 1");
     hello.supported_version = 3;
     CHECK(validate_hello(hello, expected) == HandshakeReason::accepted);

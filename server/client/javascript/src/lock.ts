@@ -3,7 +3,7 @@ import { onAbort } from "./abort.js";
 import { a_text, check } from "./arguments.js";
 import { Attempt, pause, stopwatch } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
-import { Waiter, type Claim } from "./lock_queue.js";
+import { round_ms, Waiter, type Claim } from "./lock_queue.js";
 import type { CallOptions, Nodes } from "./nodes.js";
 import type { DeleteOptions } from "./options.js";
 import { follow } from "./stream.js";
@@ -154,7 +154,7 @@ async function contend(campaign: Campaign, waiter: Waiter, sending: AbortSignal)
       campaign.has_reached_cluster ||= is_taken;
       if (needs_room || isTlsFault(error)) await pause(full_pause_ms, signal);
       if (left_ms <= 0) throw is_taken ? new CairnError(`${JSON.stringify(name)} is locked.`, error) : error;
-      if (is_taken && waiter.needs_watch) await watchUntilFree(campaign, left_ms);
+      if (is_taken && waiter.needs_watch) await watchUntilFree(campaign, Math.min(left_ms, round_ms));
     }
   }
 }

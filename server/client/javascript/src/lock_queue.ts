@@ -8,8 +8,11 @@ import { socketsTo } from "./socket_pool.js";
 import { prefersSockets } from "./transport.js";
 
 // The longest wait of one request, so that a frozen node is noticed.
-const round_ms = 3000;
+export const round_ms = 3000;
 const grace_ms_min = 1000;
+
+/** Without WebSockets, one of a page's locks at a time waits on a connection. */
+let is_connection_lent = false;
 
 export interface Claim {
   nodes: Nodes;
@@ -24,14 +27,15 @@ export interface Claim {
 export class Waiter {
   /** A request may have taken the lock. */
   is_undecided = false;
-  /** The last refusal came at once, because the create had no wait. */
+  /** The last refusal came at once, because the page had no connection to wait on. */
   needs_watch = false;
   /** Since the key's first request. The write, from which the TTL counts, can have happened at any time since. */
   age = stopwatch();
   private readonly waited = stopwatch();
   private key = newKey();
-  /** The key's creates have no wait. It stays so until one is refused, so that the key has only one outcome. */
-  private is_plain: boolean;
+  /** The creates have no wait. */
+  private readonly is_plain: boolean;
+  private lacks_sockets = false;
   private was_refused = false;
   /** How late a response may be after the wait. It grows on a slow cluster. */
   private grace_ms = grace_ms_min;
@@ -52,7 +56,6 @@ export class Waiter {
   /** Returns the lock's index. After the caller's abort, it only finds out whether an earlier request has won. */
   async create(signal: AbortSignal): Promise<number> {
     const { nodes, name, holder, ttl, timeout } = this.claim;
-    if (this.needs_watch) this.changeKey();
     const call_ms = nodes.callTime(timeout);
     const left_ms = Math.max(this.leftMs(), 0);
     this.grace_ms = Math.min(this.grace_ms, call_ms);
@@ -68,7 +71,6 @@ export class Waiter {
     this.key = newKey();
     this.age = stopwatch();
     this.is_undecided = this.needs_watch = false;
-    this.is_plain = this.wait_ms === 0;
   }
 
   end(): void {
@@ -77,18 +79,16 @@ export class Waiter {
 
   private readonly attempt: Sender = async (usual, send) => {
     if (!this.is_undecided) this.claim.signal?.throwIfAborted();
-    // Without WebSockets, a page watches the lock, and that watch takes turns with its other streams.
-    if (this.socket && socketsTo(usual.base, this.claim.nodes).is_failing) {
-      this.socket.close();
+    this.lacks_sockets = this.socket !== undefined && socketsTo(usual.base, this.claim.nodes).is_failing;
+    if (this.lacks_sockets) {
+      this.socket?.close();
       this.socket = undefined;
-      this.is_plain = true;
     }
     const reply = await (this.is_plain ? send(this.withKey(usual)) : this.sendWaiting(usual, send));
     const { error, was_not_sent } = reply;
     this.is_undecided = !error || judge(error.status, was_not_sent ? "not_applied" : error.outcome, "keyed", this.is_undecided, error).unknown;
     if (reply.status === 412) {
       this.was_refused = true;
-      this.needs_watch = this.is_plain;
       if (prefersSockets()) this.socket ??= new CommandSocket(this.claim.signal);
     }
     return reply;
@@ -98,7 +98,11 @@ export class Waiter {
     const { signal } = this.claim;
     const is_wanted = !signal?.aborted;
     const round_left_ms = Math.max(Math.ceil(Math.min(this.leftMs(), round_ms, usual.left_ms - this.grace_ms)), 1);
-    const wait_ms = is_wanted && (this.socket || !prefersSockets()) ? round_left_ms : 1;
+    const borrows = is_wanted && this.lacks_sockets && !is_connection_lent;
+    is_connection_lent ||= borrows;
+    // The other locks of the page watch their names, and those watches take turns with its other streams.
+    this.needs_watch = this.lacks_sockets && !borrows;
+    const wait_ms = is_wanted && (this.socket || borrows || !prefersSockets()) ? round_left_ms : 1;
     const response_ms = Math.min(round_left_ms + this.grace_ms, usual.left_ms);
     // Closing the connection leaves the queue.
     const waiting = new Attempt(usual.signal, is_wanted ? signal : undefined);
@@ -111,6 +115,7 @@ export class Waiter {
       return { ...reply, was_withdrawn: is_wanted && signal?.aborted };
     } finally {
       waiting.end();
+      if (borrows) is_connection_lent = false;
     }
   }
 

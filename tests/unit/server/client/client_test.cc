@@ -360,7 +360,7 @@ TEST_CASE("client: the status names the member to restart next") {
         }
         const std::string text = status_text(cluster);
         const std::size_t begin = text.find("version  ");
-        return text.substr(begin, text.find("\nupgrade") - begin);
+        return text.substr(begin, text.find("\n\n") - begin);
     };
     CHECK(status({"0.9.0", "0.9.0", "0.9.0"}, 1) ==
           "version  0.9.0 on all members\nrestart  not needed; a rolling restart would begin with "

@@ -31,7 +31,7 @@ struct Fixture {
     std::uint64_t round() {
         now += LinkProbe::interval_ns;
         transport.notes.clear();
-        probe.tick({1, 2, 3}, 40, now, {}, UINT64_MAX);
+        probe.tick({1, 2, 3}, 40, now, {});
         std::uint64_t number = 0;
         for (const FakeTransport::Note& note : transport.notes) {
             CHECK(note.to != 1);
@@ -114,7 +114,7 @@ TEST_CASE_FIXTURE(Fixture, "link probe: silence means not heard, and that nobody
 TEST_CASE_FIXTURE(Fixture, "link probe: who is a member no more is forgotten") {
     round();
     now += LinkProbe::interval_ns;
-    probe.tick({1, 3}, 40, now, {}, UINT64_MAX);
+    probe.tick({1, 3}, 40, now, {});
     CHECK(probe.link(2) == nullptr);
     CHECK(probe.link(3) != nullptr);
 }
@@ -127,32 +127,20 @@ TEST_CASE_FIXTURE(Fixture, "link probe: versions stay as far as a quorum has spa
     };
     round();
     CHECK(level(10) == UINT64_MAX);  // the others are silent
-    v1::Ping of_earlier_release = ping(1, true);
-    of_earlier_release.set_past_bytes_max(20);
-    probe.on_ping(2, of_earlier_release, now);
+    v1::Ping of_second = ping(1, true);
+    of_second.set_own_versions_bytes_max(20);
+    probe.on_ping(2, of_second, now);
     CHECK(level(UINT64_MAX) == UINT64_MAX);
     CHECK(level(10) == 20);
     CHECK(level(UINT64_MAX, {2}) == UINT64_MAX);  // one full disk costs no versions
     CHECK(level(UINT64_MAX, {3}) == 20);          // writes now need the short disk
     CHECK(level(UINT64_MAX, {2, 3}) == UINT64_MAX);
-    v1::Ping current = ping(1, true);
-    current.set_own_versions_bytes_max(15);
-    current.set_past_bytes_max(30);
-    probe.on_ping(3, current, now);
+    v1::Ping of_third = ping(1, true);
+    of_third.set_own_versions_bytes_max(15);
+    probe.on_ping(3, of_third, now);
     CHECK(level(10) == 15);
     now += LinkProbe::silence_ns + 1;
     CHECK(level(10) == UINT64_MAX);
-}
-
-TEST_CASE_FIXTURE(Fixture, "link probe: an earlier release learns only of a majority's shortage") {
-    const auto sent = [&](std::uint64_t own, std::uint64_t quorum) {
-        probe.tick({1, 2}, 40, now, {.versions_bytes_max = own}, quorum);
-        const v1::Ping& last = transport.notes.back().note.ping();
-        return last.has_past_bytes_max() ? last.past_bytes_max() : UINT64_MAX;
-    };
-    CHECK(sent(10, UINT64_MAX) == UINT64_MAX);
-    CHECK(sent(UINT64_MAX, 20) == UINT64_MAX);
-    CHECK(sent(10, 20) == 20);
 }
 
 }  // namespace

@@ -27,7 +27,6 @@ struct Rig final : MembershipStores {
                    .on_retired = [this](const auto&) { ++retirements; }}),
           membership(alone.node, alone.transport, options, *this, procedures,
                      [] { return ClusterStatus{}; }) {}
-    fsm::Version version() const override { return fsm::latest_version; }
     void hand_over() override { ++hand_overs; }
     raft::NodeId leaving() const override { return 0; }
     std::string removal_refusal() const override { return {}; }
@@ -54,7 +53,7 @@ struct Rig final : MembershipStores {
             records.on_change();
         }
         procedures.turn(now);
-        records.turn(now, version());
+        records.turn(now, fsm::latest_version);
         alone.settle();
     }
     AskedPointer<ChangeMember> add(raft::NodeId id) {

@@ -39,10 +39,15 @@ struct Rig {
             state.data()->apply(entry.index, entry.stamp_ns, entry.payload.view(), events);
         };
         node.lead();
+        std::string version;
+        fsm::encode_version(fsm::latest_version, version);
+        commit(version);
     }
     raft::Index write(const std::string& name) {
-        const std::vector<raft::Payload> payloads{
-            raft::Payload::copy_of(set_command(name, std::string(500, 'v')))};
+        return commit(set_command(name, std::string(500, 'v')));
+    }
+    raft::Index commit(const std::string& command) {
+        const std::vector<raft::Payload> payloads{raft::Payload::copy_of(command)};
         REQUIRE(node.node.propose(payloads, now).error == raft::ProposeError::none);
         node.settle();
         return state.summary().applied_index();
@@ -218,7 +223,7 @@ TEST_CASE("backup: a damaged snapshot is replaced before it is sent, and an erro
     const auto good = rig.open();
     rig.settle();
     const auto download = take(rig, good);
-    rig.files.flip_bit(path, rig.files.content(path).size() * 4);
+    rig.files.flip_bit(path, rig.files.content(path).size() * 2);  // among the values
     const auto repaired = rig.open();
     rig.settle();
     const auto fresh = take(rig, repaired);

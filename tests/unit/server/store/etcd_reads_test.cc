@@ -66,19 +66,6 @@ struct EtcdReadsBench {
 
 }  // namespace
 
-TEST_CASE("etcd reads: they are unsupported before version 10") {
-    Rig rig = Rig::at_version(fsm::etcd_version - 1);
-    const auto ranges = rig.submit(reading_of(range_op("a")));
-    const auto lease = rig.submit(GetLease{.id = 1});
-    const auto leases = rig.submit(ListLeases{});
-    rig.settle();
-    REQUIRE(rig.port.done.size() == 3);
-    for (const auto& request : rig.port.done) {
-        CHECK(request->failure == Failure::unsupported);
-        CHECK(request->error == no_etcd_yet);
-    }
-}
-
 TEST_CASE("etcd reads: a replica goes on with a long range without being asked again") {
     Rig rig;
     for (int first = 0; first < long_range_keys; first += 100) {

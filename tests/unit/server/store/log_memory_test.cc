@@ -293,11 +293,7 @@ TEST_CASE("log memory: a snapshot is due by the memory of tiny entries, too") {
 
 TEST_CASE("log memory: a checkpoint frees it, unless something calls for a snapshot") {
     snapshots::Rig rig({1}, {.entries_between = 1500, .log_memory_bytes_max = bytes_max});
-    const auto write_with_version = [&rig](fsm::Version version) {
-        std::string command;
-        fsm::encode_version(version, command);
-        const raft::Payload payload = raft::Payload::copy_of(command);
-        REQUIRE(rig.node.node.propose({&payload, 1}, rig.now).error == raft::ProposeError::none);
+    const auto fill_log = [&rig] {
         for (int start = 0; start < 1000; start += 250) {
             rig.write(250, start);
         }
@@ -305,10 +301,9 @@ TEST_CASE("log memory: a checkpoint frees it, unless something calls for a snaps
         CHECK(log_memory_bytes(rig.node.node.core().log()) <= bytes_max / 8);
     };
     rig.node.lead();
-    write_with_version(20);
-    write_with_version(21);
-    REQUIRE(rig.service.statistics().taken == 2);
-    // The release with cluster version 22 relies on the history being synced first.
+    fill_log();
+    REQUIRE(rig.service.statistics().taken == 1);  // a checkpoint needs a snapshot before it
+    // The history must be synced first.
     int checks_until_synced = 0;
     rig.service.preparation = {.begin = [&] { checks_until_synced = 2; },
                                .is_running =
@@ -316,9 +311,9 @@ TEST_CASE("log memory: a checkpoint frees it, unless something calls for a snaps
                                        checks_until_synced = std::max(checks_until_synced - 1, 0);
                                        return checks_until_synced > 0;
                                    }};
-    write_with_version(22);
+    fill_log();
     CHECK(checks_until_synced == 0);
-    REQUIRE(rig.service.statistics().taken == 2);
+    REQUIRE(rig.service.statistics().taken == 1);
     CHECK(rig.node.storage.released == rig.service.last_index() + 1);
     SUBCASE("a short disk") {
         rig.is_disk_short = true;
@@ -337,7 +332,7 @@ TEST_CASE("log memory: a checkpoint frees it, unless something calls for a snaps
         rig.service.release_log_until(rig.service.last_index() + 5);
     }
     rig.settle();
-    CHECK(rig.service.statistics().taken == 3);
+    CHECK(rig.service.statistics().taken == 2);
     CHECK(rig.node.storage.released == rig.node.node.core().log().first_index());
 }
 

@@ -26,9 +26,9 @@ fsm::Token administrator(char letter) {
     return token;
 }
 
-std::string version_command() {
+std::string version_command(fsm::Version version = fsm::latest_version) {
     std::string command;
-    fsm::encode_version(fsm::tokens_version, command);
+    fsm::encode_version(version, command);
     return command;
 }
 
@@ -66,8 +66,7 @@ TEST_CASE("replica: the gateways know a token before its creator does") {
     CHECK(rig.view.tokens.version() == version);  // no change, no work for the gateways
 
     const fsm::Token first = administrator('a');
-    const auto change =
-        rig.submit(Write{.command = creation(first), .needed_version = fsm::tokens_version});
+    const auto change = rig.submit(Write{.command = creation(first)});
     rig.settle();
     CHECK(change->answer.output.status == fsm::Status::ok);
     CHECK(knows(rig.view, first));
@@ -132,31 +131,16 @@ TEST_CASE("replica: the operator's token is created on any node, and stays revok
     CHECK(group.leader()->core().log().last_index() == revoked);  // nobody proposes it
 }
 
-TEST_CASE("replica: during an upgrade, a revocation of the operator's token is refused or lasts") {
+TEST_CASE("replica: a revocation of the operator's token in old data lasts") {
     NodeOptions options = Rig::options({});
     const fsm::Token file = administrator('o');
     const fsm::Token other = administrator('x');
     options.operator_token = file;
-    raft::Configuration configuration = raft::configuration_of({1});
-    configuration.learners = {2};
-    Rig rig(configuration, options, core_options(), {entry(1, version_command())});
-    rig.transport.statuses.emplace_back().id = 2;
-    rig.transport.statuses[0].supported_version = fsm::strict_access_version - 1;
-    rig.pass(2000 * ms);
-    rig.write(creation(other, file.id));
-
-    const auto change = rig.submit(
-        Write{.command = revocation(file, other), .needed_version = fsm::tokens_version});
-    rig.pass(6000 * ms);
-    CHECK(change->failure == Failure::unsupported);
-    CHECK(change->error.find("--admin-token-file") != std::string::npos);
-    CHECK(knows(rig.view, file));
-
-    rig.write(revocation(file, other));  // as if through a member without the file
-    rig.pass(2000 * ms);
+    Rig rig(raft::configuration_of({1}), options, core_options(),
+            {entry(1, version_command(fsm::tokens_version)), entry(2, creation(file)),
+             entry(3, creation(other, file.id)), entry(4, revocation(file, other))});
+    rig.pass(4000 * ms);
     CHECK_FALSE(knows(rig.view, file));
-    rig.transport.statuses[0].supported_version = fsm::latest_version;
-    rig.pass(2000 * ms);
     CHECK(rig.view.tokens.get()->is_revoked(file.id));
 }
 
@@ -220,16 +204,6 @@ TEST_CASE("replica: a node isn't ready until it has tried to add a new operator'
     SUBCASE("the attempt fails, and the other tokens still work") {
         CHECK(is_ready_after(6000 * ms));
     }
-}
-
-TEST_CASE("replica: tokens can't be created before all members support them") {
-    Rig rig = Rig::at_version(fsm::tokens_version - 1);
-    const auto change = rig.submit(
-        Write{.command = creation(administrator('a')), .needed_version = fsm::tokens_version});
-    rig.settle();
-    CHECK(rig.is_done(change));
-    CHECK(change->failure == Failure::unsupported);
-    CHECK(rig.replica.summary().tokens()->empty());
 }
 
 TEST_CASE("replica: the leader refuses administration with a token that was revoked") {

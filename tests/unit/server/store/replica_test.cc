@@ -261,27 +261,11 @@ TEST_CASE("replica: a snapshot that can't be written fails, with the reason") {
     CHECK_FALSE(snapshot->error.empty());
 }
 
-TEST_CASE("replica: a write that needs a later cluster version says what isn't available") {
-    Rig rig = Rig::at_version(fsm::tokens_version - 1);
-    const auto refusal = [&rig](fsm::Version needed) {
-        const auto write =
-            rig.submit(Write{.command = set_command("n", "v"), .needed_version = needed});
-        CHECK(write->failure == Failure::unsupported);
-        return write->error;
-    };
-    CHECK(refusal(fsm::tokens_version).starts_with("Access tokens are not"));
-    CHECK(refusal(fsm::transactions_version).starts_with("Transactions and leases are not"));
-    CHECK(refusal(fsm::attributes_version).starts_with("keep_expiry is not"));
-    CHECK_FALSE(rig.exists("n"));
-}
-
 TEST_CASE("replica: a follower forwards the ids of a transaction and reports its timing") {
     Group group;
     Member& follower = group.follower();
-    const auto write = follower.submit(Write{.command = set_command("n", "v"),
-                                             .needed_version = fsm::transactions_version,
-                                             .request_id = "request",
-                                             .trace_id = "trace"});
+    const auto write = follower.submit(
+        Write{.command = set_command("n", "v"), .request_id = "request", .trace_id = "trace"});
     follower.host.turn();
     REQUIRE(follower.notes_sent.size() == 1);
     const v1::ForwardRequest& sent = follower.notes_sent[0].note.forward_requests(0);

@@ -296,8 +296,7 @@ TEST_CASE("write fairness: a forwarded write that waits long keeps no place for 
         rig.ask(light, set_of(name, 1));
     }
     rig.turn();
-    rig.reply(2, rig.node.transport.notes.at(1).note.forward_requests(0).id(),
-              v1::ForwardReply::DROPPED);
+    rig.reply(2, rig.requests().at(1).id(), v1::ForwardReply::DROPPED);
     rig.queue.sweep(now, 0);
     rig.turn();
     CHECK(rig.queue.queued() == 0);

@@ -110,7 +110,6 @@ TEST_CASE("writes: a follower forwards those of one turn in batches, in order") 
     WriteQueueLimits limits;
     limits.forwarded_max = 5;
     Rig rig({1, 2, 3}, limits);
-    rig.queue.allow_batches(true);
     rig.node.follow(1);
     for (const char letter : std::string("abCdef")) {
         rig.submit(std::string(letter == 'C' ? limits.large_bytes_min : 1, letter));
@@ -131,7 +130,6 @@ TEST_CASE("writes: a follower forwards those of one turn in batches, in order") 
 
 TEST_CASE("writes: each follower gets the replies of one turn in one message") {
     Leader rig;
-    rig.queue.allow_batches(true);
     rig.forwarded_from(2, 70);
     rig.forwarded_from(3, 80);
     rig.forwarded_from(2, 71);

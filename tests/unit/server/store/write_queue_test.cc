@@ -216,7 +216,7 @@ TEST_CASE("writes: what was passed on counts until it is answered, however that 
     rig.submit("1234");
     rig.submit("567890");
     rig.queue.start_turn(now);
-    REQUIRE(rig.node.transport.notes.size() == 2);
+    REQUIRE(rig.requests().size() == 2);
     const std::uint64_t id = rig.node.transport.notes[0].note.forward_requests(0).id();
     CHECK(rig.queue.held_bytes() == 10);
     rig.submit("x");
@@ -245,9 +245,8 @@ TEST_CASE("writes: peers' count as well, and are told when there is no room") {
     rig.queue.start_turn(now);
     CHECK(rig.queue.held_bytes() == 0);
     rig.node.settle();
-    CHECK(rig.node.transport.notes.at(1).note.forward_replies(0).id() == 70);
-    CHECK(rig.node.transport.notes.at(1).note.forward_replies(0).outcome() ==
-          v1::ForwardReply::APPLIED);
+    CHECK(rig.replies().at(1).id() == 70);
+    CHECK(rig.replies().at(1).outcome() == v1::ForwardReply::APPLIED);
     rig.forwarded_from(3, 72);
     CHECK(rig.queue.held_bytes() == 6);
     REQUIRE(rig.node.node.core().is_leader());
@@ -295,7 +294,7 @@ TEST_CASE("writes: a follower passes them on; every outcome of the leader arrive
         rig.submit(command, 700);
     }
     rig.queue.start_turn(now + 200 * ms);
-    REQUIRE(rig.node.transport.notes.size() == 5);
+    REQUIRE(rig.requests().size() == 5);
     const v1::ForwardRequest& request = rig.node.transport.notes[0].note.forward_requests(0);
     CHECK(rig.node.transport.notes[0].to == 2);
     CHECK(request.command() == "a");
@@ -349,7 +348,7 @@ TEST_CASE("writes: refused by one that doesn't lead, they are passed on again un
     rig.queue.start_turn(now + WriteQueueLimits{}.pause_ns - 1);
     CHECK(rig.node.transport.notes.size() == 1);  // not as often as the network carries
     rig.queue.start_turn(now + WriteQueueLimits{}.pause_ns);
-    REQUIRE(rig.node.transport.notes.size() == 3);
+    REQUIRE(rig.requests().size() == 3);
     CHECK(rig.node.transport.notes[1].note.forward_requests(0).command() == "a");
     CHECK(rig.node.transport.notes[1].note.forward_requests(0).id() != id);
     rig.reply(2, id, v1::ForwardReply::DROPPED);  // of the first attempt: means nothing now
@@ -436,11 +435,11 @@ TEST_CASE("writes: replies that the connection has no room for come later, in or
     rig.node.transport.takes_notes = true;
     rig.queue.start_turn(now);
     CHECK(rig.queue.reply_bytes() == 0);
-    REQUIRE(rig.node.transport.notes.size() == 3);
-    CHECK(rig.node.transport.notes[0].note.forward_replies(0).id() == 70);
-    CHECK(rig.node.transport.notes[0].note.forward_replies(0).outcome() ==
-          v1::ForwardReply::APPLIED);
-    CHECK(rig.node.transport.notes[2].note.forward_replies(0).id() == 72);
+    const std::vector<v1::ForwardReply> replies = rig.replies();
+    REQUIRE(replies.size() == 3);
+    CHECK(replies[0].id() == 70);
+    CHECK(replies[0].outcome() == v1::ForwardReply::APPLIED);
+    CHECK(replies[2].id() == 72);
 }
 
 TEST_CASE("writes: replies that can't be sent are dropped with the connection or the deadline") {
@@ -485,8 +484,8 @@ TEST_CASE("writes: replies that are larger than expected are limited, and keep n
     rig.node.transport.takes_notes = true;
     rig.queue.start_turn(now);
     std::map<std::uint64_t, v1::ForwardReply::Outcome> outcomes;
-    for (const auto& sent : rig.node.transport.notes) {
-        outcomes[sent.note.forward_replies(0).id()] = sent.note.forward_replies(0).outcome();
+    for (const v1::ForwardReply& reply : rig.replies()) {
+        outcomes[reply.id()] = reply.outcome();
     }
     CHECK(outcomes.size() == 11);
     CHECK(outcomes[3] == v1::ForwardReply::APPLIED);
@@ -501,8 +500,8 @@ TEST_CASE("writes: a peer's write is answered by a note; one that doesn't lead r
     rig.queue.start_turn(now);
     CHECK(rig.node.transport.notes.empty());
     rig.node.settle();
-    CHECK(rig.node.transport.notes.at(0).to == 3);
     CHECK(rig.only_reply().id() == 77);
+    CHECK(rig.node.transport.notes.at(0).to == 3);
     CHECK(rig.only_reply().outcome() == v1::ForwardReply::APPLIED);
     CHECK(rig.only_reply().entry_index() == 2);
     CHECK(fsm::decode_output(v1::CommandOutput(rig.only_reply().output())).has_value());

@@ -49,12 +49,6 @@ struct Rig {
         options.snapshots.entries_between = 1'000'000;
         return options;
     }
-    // The only node of a cluster, with a program that knows no later cluster version.
-    static Rig at_version(fsm::Version version) {
-        NodeOptions old = options({});
-        old.supported_version = version;
-        return {raft::configuration_of({1}), old};
-    }
     // Turns until nobody wants one; the disk answers at once.
     void settle() {
         for (int i = 0; i < 1000 && (turn_wanted || !storage.batches.empty()); ++i) {

@@ -50,7 +50,24 @@ struct WriteRig {
         reply.set_outcome(outcome);
         queue.on_forward_reply(from, reply, now);
     }
+    // These return what has been sent, from all batches.
+    std::vector<v1::ForwardRequest> requests() const {
+        std::vector<v1::ForwardRequest> all;
+        for (const auto& sent : node.transport.notes) {
+            std::ranges::copy(sent.note.forward_requests(), std::back_inserter(all));
+        }
+        return all;
+    }
+    std::vector<v1::ForwardReply> replies() {
+        queue.send_held_replies();
+        std::vector<v1::ForwardReply> all;
+        for (const auto& sent : node.transport.notes) {
+            std::ranges::copy(sent.note.forward_replies(), std::back_inserter(all));
+        }
+        return all;
+    }
     const v1::ForwardReply& only_reply() {
+        queue.send_held_replies();
         REQUIRE(node.transport.notes.size() == 1);
         REQUIRE(node.transport.notes.front().note.forward_replies_size() == 1);
         return node.transport.notes.front().note.forward_replies(0);
