@@ -467,7 +467,7 @@ class Cluster:
         return [n for n in self.nodes if n.running and n is not leader]
 
     def wait_for_transactions(self):
-        """A new cluster has them once its leader has heard from all members."""
+        """Waits until the first node takes transactions."""
         client = self.nodes[0].client()
         refused = {"operations": [{"delete": {"name": "a", "prev_index": 1}}]}  # one that only reads needs no version
         wait_until(lambda: client.request("POST", "/v1/txn", refused).status == 412, 20.0 * slowness,
