@@ -71,7 +71,15 @@ std::optional<StoredValue> stored_value_of(const Json& value) {
         .bytes = *std::move(bytes),
         .index = number_of(value, value.contains("value_index") ? "value_index" : "index"),
         .lease = name_of(value, "lease"),
-        .expires = value.contains("expire")};
+        .expires = value.contains("expire"),
+        .is_lock = member_of(value, "lock") == true,
+        .type = value_type_of(value)};
+}
+
+// In a change, "type" says what has happened.
+fsm::ValueType value_type_of(const Json& value) {
+    const std::string name = string_of(value, value.contains("value_type") ? "value_type" : "type");
+    return fsm::parse_value_type(name).value_or(fsm::ValueType::unknown);
 }
 
 bool FoundValue::read(const Json& json) {
@@ -118,6 +126,7 @@ HttpQuestion PutValue::http() const {
                          std::string(bytes)};
     add_if_given("ttl", ttl, request.target);
     add_if_given("keep_expiry", keep_expiry ? "true" : "", request.target);
+    add_if_given("lock", is_setting ? "false" : "", request.target);
     if (wait.count() != 0) {
         add_duration("wait", wait, request.target);
     }

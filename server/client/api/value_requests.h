@@ -11,9 +11,11 @@
 #include <string_view>
 #include <vector>
 
+#include "fsm/marks.h"
 #include "server/client/api/call.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/stopwatch.h"
+
 namespace cairn::client {
 
 struct StoredValue {
@@ -21,7 +23,12 @@ struct StoredValue {
     std::uint64_t index = 0;
     std::string lease;  // empty: none
     bool expires = false;
+    bool is_lock = false;
+    fsm::ValueType type = fsm::ValueType::unknown;
 };
+
+// Reads the recorded type of a value, also in a change or an entry of a plan.
+fsm::ValueType value_type_of(const Json& value);
 
 // Reads a value from a response. Returns none if the response lacks its bytes.
 std::optional<StoredValue> stored_value_of(const Json& value);
@@ -77,6 +84,7 @@ struct PutValue {
     std::string idempotency_key = {};   // empty: a new one
     std::chrono::milliseconds wait{0};  // for the name, with `create`
     std::string comment = {};
+    bool is_setting = false;  // it is no lock, even with `create` and a TTL
 
     server::HttpQuestion http() const;
 };

@@ -41,6 +41,15 @@ void append_partner(const BatchOperation::Partner& partner, std::string& json) {
         fmt::format(R"(,"{}":{}}}}})", partner.is_deleted ? "prev_index" : "index", partner.index);
 }
 
+void append_marks(const BatchOperation& operation, std::string& json) {
+    if (operation.is_lock || !operation.ttl.empty() || !operation.lease.empty()) {
+        json += operation.is_lock ? R"(,"lock":true)" : R"(,"lock":false)";
+    }
+    if (operation.type != fsm::ValueType::unknown) {
+        json += fmt::format(R"(,"type":"{}")", fsm::name_of(operation.type));
+    }
+}
+
 void append_batch_operation(const BatchOperation& operation, std::string& json) {
     std::string name;
     server::append_bytes_member("name", operation.name, name);
@@ -58,6 +67,7 @@ void append_batch_operation(const BatchOperation& operation, std::string& json) 
         server::append_bytes_member("lease", operation.lease, json);
     }
     if (operation.value) {
+        append_marks(operation, json);
         json += ',';
         append_compact_value(*operation.value, json);
     }

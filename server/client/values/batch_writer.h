@@ -40,6 +40,8 @@ struct BatchOperation {
     std::string ttl = {};  // as the API takes it; empty: none
     std::string_view lease = {};
     std::optional<Partner> partner = {};  // always in the same transaction
+    bool is_lock = false;
+    fsm::ValueType type = fsm::ValueType::unknown;
 };
 
 // Operations by their position, so that they don't have to be in memory. No name occurs twice. The
