@@ -13,6 +13,7 @@
 #include "fsm/serialize.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
+#include "fsm/transaction.h"
 #include "fsm/wire_format.h"
 
 namespace cairn::fsm {
@@ -61,11 +62,12 @@ void set_idempotency(const Idempotency& idempotency, auto& message) {
 // Sets the fields that a set and an update have in common, and appends `command`. `input` is its
 // SetInput or UpdateInput. Callers reuse the command, so that a write needs no allocations.
 void append_write(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
-                  const Idempotency& idempotency, server::v1::Command& command, auto& input,
-                  std::string& out) {
+                  const Idempotency& idempotency, WantedMarks marks, server::v1::Command& command,
+                  auto& input, std::string& out) {
     constexpr std::size_t kept_bytes_max = std::size_t{16} << 10U;
     command.mutable_value()->mutable_name()->assign(name);
     set_idempotency(idempotency, *command.mutable_value());
+    set_wanted_marks(marks, *command.mutable_value());
     input.mutable_value()->assign(value);
     if (ttl_ns) {
         input.mutable_ttl()->set_seconds(*ttl_ns / nanoseconds_per_second);
@@ -122,20 +124,21 @@ std::optional<Output> find_outcome(const StateMachine& machine, const Idempotenc
 }
 
 void encode_set(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
-                bool create_only, std::string& out, const Idempotency& idempotency) {
+                bool create_only, std::string& out, const Idempotency& idempotency,
+                WantedMarks marks) {
     thread_local server::v1::Command command;
     command.mutable_value()->set_create_only(create_only);
-    append_write(name, value, ttl_ns, idempotency, command,
+    append_write(name, value, ttl_ns, idempotency, marks, command,
                  *command.mutable_value()->mutable_input()->mutable_set(), out);
 }
 
 void encode_update(std::string_view name, std::string_view value,
                    std::optional<std::int64_t> ttl_ns, Index prev_index, std::string& out,
-                   const Idempotency& idempotency) {
+                   const Idempotency& idempotency, WantedMarks marks) {
     thread_local server::v1::Command command;
     seed::UpdateInput& update = *command.mutable_value()->mutable_input()->mutable_update();
     update.set_prev_index(prev_index);
-    append_write(name, value, ttl_ns, idempotency, command, update, out);
+    append_write(name, value, ttl_ns, idempotency, marks, command, update, out);
 }
 
 void encode_delete(std::string_view name, Index prev_index, std::string& out,
@@ -338,8 +341,9 @@ bool needs_room(std::string_view command) {
         return parsed.etcd().has_grant_lease() || has_put(parsed.etcd().txn());
     }
     if (parsed.has_transaction()) {
-        return std::ranges::any_of(parsed.transaction().transaction().operations(),
-                                   [](const auto& operation) { return operation.has_put(); });
+        return std::ranges::any_of(
+            parsed.transaction().transaction().operations(),
+            [](const auto& operation) { return operation.has_put() || operation.has_move(); });
     }
     const auto input = parsed.value().input().input_case();
     return !parsed.has_clock() && !parsed.has_version() && !parsed.has_forget() &&

@@ -46,11 +46,12 @@ std::optional<Output> find_outcome(const StateMachine& machine, const Idempotenc
 
 // Without a ttl the value becomes permanent.
 void encode_set(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
-                bool create_only, std::string& out, const Idempotency& idempotency = {});
+                bool create_only, std::string& out, const Idempotency& idempotency = {},
+                WantedMarks marks = {});
 // prev_index 0: any value, but there must be one.
 void encode_update(std::string_view name, std::string_view value,
                    std::optional<std::int64_t> ttl_ns, Index prev_index, std::string& out,
-                   const Idempotency& idempotency = {});
+                   const Idempotency& idempotency = {}, WantedMarks marks = {});
 void encode_delete(std::string_view name, Index prev_index, std::string& out,
                    const Idempotency& idempotency = {});
 // `input` is a serialized AtomicValueInput; it isn't checked.

@@ -169,6 +169,12 @@ struct WorkCounter {
             add_range({prefix, end_of_prefix(prefix), true}, true);
         } else if (operation.number == Operation::kDeleteFieldNumber) {
             add_name(name_in(operation.bytes, Operation::Delete::kNameBytesFieldNumber), true);
+        } else if (operation.number == Operation::kMoveFieldNumber) {
+            using Move = Operation::Move;
+            for (const int field : {Move::kFromFieldNumber, Move::kFromBytesFieldNumber,
+                                    Move::kToFieldNumber, Move::kToBytesFieldNumber}) {
+                add_name(find_field(operation.bytes, field).bytes, false);
+            }
         } else {
             add_name(name_in_put(operation.bytes), false);
         }
@@ -308,7 +314,9 @@ CommandCost CostEstimator::cost_of_transaction(const StateMachine* machine,
         // A prefix can have any number of names.
         cost.operations +=
             operation.number == Operation::kDeletePrefixFieldNumber ? range_operations_max : 1;
-        if (operation.number == Operation::kGetFieldNumber) {
+        if (operation.number == Operation::kMoveFieldNumber) {
+            ++cost.operations;  // it writes two names
+        } else if (operation.number == Operation::kGetFieldNumber) {
             cost.returned_bytes += std::max(put_bytes, bytes_of(machine, name_in(operation.bytes)));
         } else if (operation.number == Operation::kPutFieldNumber) {
             put_bytes = std::max(put_bytes, operation.bytes.size());

@@ -29,6 +29,7 @@ std::optional<Write> decode_single_write(const server::v1::ValueCommand& command
         const std::int64_t ttl_ns = ttl_ns_of(message.ttl()).value_or(0);
         Write write = single_write(
             kind, {Write::Action::put, command.name(), condition, ttl_ns, message.value()});
+        write.operations.front().marks = wanted_marks_of(command);
         write.breaks_limits = message.value().size() > value_bytes_max ||
                               (message.has_ttl() && ttl_ns == 0) ||
                               ttl_ns > std::numeric_limits<std::int64_t>::max() - time_ns;
@@ -150,8 +151,11 @@ Output StateMachine::Interpreter::run(const server::v1::Command& command, bool i
         case server::v1::Command::kUsers:
             return run(command.users());
         case server::v1::Command::kTransaction: {
-            const auto write = decode_transaction(command.transaction(), machine_.version_);
+            auto write = decode_transaction(command.transaction(), machine_.version_);
             invalid.kind = Output::Kind::transaction;
+            if (write) {
+                take_moved_values(machine_, *write);
+            }
             return write ? run(*write) : invalid;
         }
         case server::v1::Command::kEtcd:

@@ -24,43 +24,55 @@ constexpr std::optional<ValueType> parse_value_type(std::string_view name) {
                              : std::nullopt;
 }
 
-// Without a mark, a value is a lock if it is temporary, that is, if it has a TTL or a lease. That is
-// the rule for values from before version 26, so their snapshots and history need no migration.
+enum class LockMark : std::uint8_t {
+    // It is a lock if it has a TTL or a lease. That is right for permanent values and etcd's keys.
+    // It is also the rule for values from before version 26, so files need no migration.
+    none,
+    lock,
+    setting,  // it is no lock, although it has a TTL or a lease
+};
+
 class Marks {
  public:
     static constexpr unsigned bit_count = 4;
 
     constexpr Marks() = default;
-    constexpr Marks(bool is_lock, bool is_temporary, ValueType type)
-        : bits_(static_cast<std::uint8_t>(
-              static_cast<unsigned>(type) << type_shift |
-              (is_lock == is_temporary ? 0 : is_lock ? permanent_lock : temporary_setting))) {}
+    constexpr Marks(LockMark lock, ValueType type)
+        : bits_(static_cast<std::uint8_t>(static_cast<unsigned>(type) << type_shift |
+                                          static_cast<unsigned>(lock))) {}
 
     // Returns nullopt unless bits() can have this result.
     static constexpr std::optional<Marks> decode(std::uint64_t bits) {
-        Marks marks;
-        marks.bits_ = static_cast<std::uint8_t>(bits);
-        const bool is_valid = (bits & lock_mask) != lock_mask &&
-                              bits >> type_shift <= static_cast<unsigned>(ValueType::other);
-        return is_valid ? std::optional(marks) : std::nullopt;
+        const std::uint64_t lock = bits & lock_mask;
+        const std::uint64_t type = bits >> type_shift;
+        if (lock > static_cast<unsigned>(LockMark::setting) ||
+            type > static_cast<unsigned>(ValueType::other)) {
+            return std::nullopt;
+        }
+        return Marks(static_cast<LockMark>(lock), static_cast<ValueType>(type));
     }
     // As files store them; 0: there are none.
     constexpr std::uint8_t bits() const { return bits_; }
 
-    constexpr bool is_lock(bool is_temporary) const {
-        return (bits_ & lock_mask) == 0 ? is_temporary : (bits_ & permanent_lock) != 0;
-    }
+    constexpr LockMark lock() const { return static_cast<LockMark>(bits_ & lock_mask); }
     constexpr ValueType type() const { return static_cast<ValueType>(bits_ >> type_shift); }
+    constexpr bool is_lock(bool is_temporary) const {
+        return lock() == LockMark::none ? is_temporary : lock() == LockMark::lock;
+    }
 
     friend constexpr bool operator==(Marks, Marks) = default;
 
  private:
-    static constexpr unsigned permanent_lock = 1;
-    static constexpr unsigned temporary_setting = 2;
-    static constexpr unsigned lock_mask = permanent_lock | temporary_setting;
     static constexpr unsigned type_shift = 2;
+    static constexpr unsigned lock_mask = (1U << type_shift) - 1;
 
     std::uint8_t bits_ = 0;
+};
+
+// What a write says about its value. Before version 26 it is ignored, as earlier releases do.
+struct WantedMarks {
+    std::optional<bool> is_lock = {};  // none: the write's condition decides
+    ValueType type = ValueType::unknown;
 };
 
 }  // namespace cairn::fsm

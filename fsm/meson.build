@@ -32,6 +32,7 @@ fsm_sources = files(
   'snapshot/snapshot.cc',
   'snapshot/snapshot_comments.cc',
   'snapshot/snapshot_events.cc',
+  'snapshot/snapshot_fields.cc',
   'snapshot/snapshot_format.cc',
   'state_editor.cc',
   'state_machine.cc',

@@ -75,7 +75,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
         events[i].at_position = static_cast<std::uint32_t>(i - first_event);
         events[i].last_of_index = i + 1 == events.size();
         events[i].time_ns = utc_of(time_ns_, utc_offset_ns_);
-        events[i].attribution = events[i].expired ? Attribution() : attribution_;
+        events[i].records_moves = version_ >= moves_version;
     }
     history_.append(std::span(events).subspan(first_event));
     advance_history();
@@ -257,8 +257,10 @@ void StateMachine::create(std::string_view name, StoredValue&& value, std::vecto
         earlier_.revive(versions_context(), name, value.past);
         value.notes = notes();
     }
-    events.push_back(
-        {.kind = Event::Kind::created, .name = std::string(name), .value = content_of(value)});
+    events.push_back({.kind = Event::Kind::created,
+                      .name = std::string(name),
+                      .value = content_of(value),
+                      .attribution = attribution_});
     note_change(name);
     track(values_.insert(name, std::move(value)));
 }
@@ -275,6 +277,7 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
     events.push_back({.kind = Event::Kind::updated,
                       .name = std::string(stored.name()),
                       .value = content_of(value),
+                      .attribution = attribution_,
                       .overdue_index = overdue_index(stored)});
     move_deadline(stored, stored.deadline_ns(), value.deadline_ns);
     bytes_ -= size_of(stored);
@@ -317,6 +320,7 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
                       .expired = expired,
                       .name = std::string(removed->name()),
                       .value = value,
+                      .attribution = expired ? Attribution() : attribution_,
                       .overdue_index = overdue});
     if (version_ >= large_deletes_version &&
         earlier_.exceeds(limits_.versions_bytes_max, versions_excess_bytes_max)) {
@@ -340,6 +344,9 @@ void StateMachine::reserve_events(std::size_t count, std::vector<Event>& events)
 void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector<Event>& events) {
     const std::vector<const Stored*> ending = leases_.take_tied(lease);
     reserve_events(ending.size(), events);
+    if (!ending.empty() && !expired && !attribution_.move().empty()) {
+        attribution_ = attribution_.with({});  // only the lease has moved
+    }
     for (std::size_t i = 0; i < ending.size(); ++i) {
         if (i + 3 < ending.size()) {  // the values of a lease are scattered over the memory
             ending[i + 3]->prefetch(0);
@@ -366,15 +373,18 @@ void StateMachine::set_deadline(Stored& stored, std::int64_t deadline_ns) {
 }
 
 void StateMachine::touch(Stored& stored, std::int64_t deadline_ns, std::vector<Event>& events) {
-    if (stored.deadline_ns() == 0 && version_ >= ttl_events_version &&
-        !is_reserved(stored.name())) {
+    const Value before = stored.value();
+    set_deadline(stored, deadline_ns);
+    if (version_ >= marks_version && !before.is_lock()) {
+        stored.set_marks({LockMark::setting, before.marks.type()});
+    }
+    if (before.deadline_ns == 0 && version_ >= ttl_events_version && !is_reserved(stored.name())) {
         events.push_back({.kind = Event::Kind::updated,
                           .name = std::string(stored.name()),
                           .value = stored.value(),
-                          .prev_value = stored.value()});
-        events.back().value.deadline_ns = deadline_ns;
+                          .prev_value = before,
+                          .attribution = attribution_});
     }
-    set_deadline(stored, deadline_ns);
 }
 
 // Most writes don't change the deadline.

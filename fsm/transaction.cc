@@ -1,6 +1,7 @@
 #include "fsm/transaction.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -10,7 +11,7 @@ namespace {
 
 using OperationMessage = server::v1::TransactionOperation;
 
-static_assert(static_cast<int>(Write::Rejection::Reason::too_many) ==
+static_assert(static_cast<int>(Write::Rejection::Reason::is_lease) ==
               server::v1::TransactionFailure::Reason_MAX);
 
 Write::Operation decode_put(const OperationMessage::Put& put) {
@@ -24,7 +25,26 @@ Write::Operation decode_put(const OperationMessage::Put& put) {
             .value = put.value(),
             .lease = any_lease(put),
             .keeps_expiry = put.keep_expiry(),
-            .copies_previous = put.has_prev_index()};
+            .copies_previous = put.has_prev_index(),
+            .marks = wanted_marks_of(put)};
+}
+
+// Returns only its put.
+Write::Operation decode_move(const OperationMessage::Move& move) {
+    return {.action = Write::Action::put,
+            .name = any_to(move),
+            .condition = move.has_prev_index() ? Write::Condition::existing(move.prev_index())
+                                               : Write::Condition::exactly(0),
+            .takes_value = true,
+            .move = {.from = any_from(move)}};
+}
+
+// Returns 0 unless the time is after 1970 and fits.
+std::int64_t utc_ns_of(const google::protobuf::Timestamp& time) {
+    constexpr std::int64_t ns_per_s = 1'000'000'000;
+    const bool is_valid = time.seconds() > 0 && time.seconds() < INT64_MAX / ns_per_s &&
+                          time.nanos() >= 0 && time.nanos() < ns_per_s;
+    return is_valid ? time.seconds() * ns_per_s + time.nanos() : 0;
 }
 
 // Also takes a message with a fault.
@@ -48,22 +68,60 @@ Write::Operation decode_operation(const OperationMessage& message) {
                     ttl_ns_of(message.touch().ttl()).value_or(0)};
         case OperationMessage::kDeletePrefix:
             return {Write::Action::remove_prefix, any_prefix(message.delete_prefix())};
+        case OperationMessage::kMove:
+            return decode_move(message.move());
         case OperationMessage::OPERATION_NOT_SET:
             break;
     }
     return {Write::Action::put};  // needs the most rights: to write every name
 }
 
-Write decode_operations(const server::v1::Transaction& transaction) {
+Write decode_operations(const server::v1::Transaction& transaction, Version version) {
     Write write{.kind = Output::Kind::transaction};
-    write.operations.resize(transaction.operations().size());
-    std::ranges::transform(transaction.operations(), write.operations.begin(), decode_operation);
-    if (transaction.omits_prev_values()) {
-        for (Write::Operation& operation : write.operations) {
-            operation.copies_previous = false;
+    write.operations.reserve(static_cast<std::size_t>(transaction.operations_size()));
+    for (const OperationMessage& message : transaction.operations()) {
+        Write::Operation& operation = write.operations.emplace_back(decode_operation(message));
+        operation.copies_previous = operation.copies_previous && !transaction.omits_prev_values();
+        operation.spares_lease =
+            version >= moves_version && transaction.spares_leases() && operation.writes();
+        if (message.has_put() && version >= moves_version) {
+            operation.expire_ns = utc_ns_of(message.put().expire());
+            operation.move.from = message.put().moved_from();
+        } else if (message.has_move()) {
+            write.operations.push_back({.action = Write::Action::remove,
+                                        .name = any_from(message.move()),
+                                        .condition = Write::Condition::existing(0),
+                                        .spares_lease = true});
         }
     }
     return write;
+}
+
+// Tells the operations what the others say about their names.
+void link_operations(std::span<Write::Operation> operations) {
+    std::map<std::string_view, std::string_view> targets;
+    std::map<std::string_view, Write::Operation*> plain_puts;
+    const bool has_checks = std::ranges::any_of(
+        operations, [](const auto& each) { return each.action == Write::Action::check; });
+    for (Write::Operation& operation : operations) {
+        if (!operation.move.from.empty()) {
+            targets.emplace(operation.move.from, operation.name);
+        }
+        if (has_checks && operation.action == Write::Action::put &&
+            operation.condition == Write::Condition()) {
+            plain_puts.emplace(operation.name, &operation);
+        }
+    }
+    for (Write::Operation& operation : operations) {
+        if (operation.action == Write::Action::check) {
+            if (const auto put = plain_puts.find(operation.name); put != plain_puts.end()) {
+                put->second->is_checked = true;
+            }
+        } else if (const auto target = targets.find(operation.name);
+                   target != targets.end() && operation.writes()) {
+            operation.move.to = target->second;
+        }
+    }
 }
 
 // Whether a name is in its field for bytes, which programs before cluster version 10 don't know.
@@ -114,6 +172,38 @@ std::string put_fault(const OperationMessage::Put& put) {
     if (!lease.empty() && (!is_storable_name(lease) || lease == any_name(put))) {
         return "\"lease\" must be the name of another value";
     }
+    if (put.has_expire() && (!put.has_ttl() || utc_ns_of(put.expire()) == 0)) {
+        return "\"expire\" must be a time after 1970, beside a \"ttl\"";
+    }
+    if (!server::v1::ValueType_IsValid(put.type())) {
+        return "the type is unknown";
+    }
+    return {};
+}
+
+std::string move_fault(const OperationMessage::Move& move) {
+    if ((!move.from().empty() && !move.from_bytes().empty()) ||
+        (!move.to().empty() && !move.to_bytes().empty())) {
+        return "it has a name both as text and as bytes; send only one of them";
+    }
+    if (!is_storable_name(any_from(move)) || !is_storable_name(any_to(move))) {
+        return "\"from\" and \"to\" must have 1 to 4096 bytes";
+    }
+    return any_from(move) == any_to(move) ? "\"from\" and \"to\" must differ" : "";
+}
+
+// The source of each move must be another name that is written, and can have only one target.
+// `written` loses the sources.
+std::string moved_from_fault(const server::v1::Transaction& transaction,
+                             std::set<std::string_view>& written) {
+    for (const OperationMessage& message : transaction.operations()) {
+        const std::string& source =
+            message.has_move() ? any_from(message.move()) : message.put().moved_from();
+        if (!source.empty() && (source == operation_name(message) || written.erase(source) == 0)) {
+            return "The request is invalid: \"moved_from\" must be another name that the "
+                   "transaction writes or deletes, and only one value can come from it.";
+        }
+    }
     return {};
 }
 
@@ -125,7 +215,10 @@ std::string operation_fault(const OperationMessage& operation, std::string_view 
         return is_storable_name(name) ? "" : "the prefix must have 1 to 4096 bytes";
     }
     if (operation.operation_case() == OperationMessage::OPERATION_NOT_SET) {
-        return "it must be put, delete, check or get";
+        return "it must be put, delete, move, check or get";
+    }
+    if (operation.has_move()) {
+        return move_fault(operation.move());
     }
     if (!is_storable_name(name)) {
         return "the name must have 1 to 4096 bytes";
@@ -154,6 +247,11 @@ void encode_result(const Write::Operation& operation, const Write::Result& resul
             set_any_lease(lease, *message.mutable_get());
             if (found) {
                 set_value(*found, *message.mutable_get()->mutable_value());
+            }
+            if (found && machine.version() >= marks_version) {
+                message.mutable_get()->set_lock(found->is_lock());
+                message.mutable_get()->set_type(
+                    static_cast<server::v1::ValueType>(found->marks.type()));
             }
             if (has_attributes && found->deadline_ns != 0) {
                 set_timestamp(utc_of(found->deadline_ns, machine.utc_offset_ns()),
@@ -197,7 +295,9 @@ std::string transaction_fault(const server::v1::Transaction& transaction, int op
         std::string fault = operation_fault(message, operation.name);
         if (fault.empty() && (message.has_touch() || message.has_delete_prefix()) && count > 1) {
             fault = "it must be the only one";
-        } else if (fault.empty() && operation.writes() && !written.insert(operation.name).second) {
+        } else if (fault.empty() && operation.writes() &&
+                   (!written.insert(operation.name).second ||
+                    (operation.takes_value && !written.insert(operation.move.from).second))) {
             fault = "the name is written more than once";
         }
         if (!fault.empty()) {
@@ -206,13 +306,16 @@ std::string transaction_fault(const server::v1::Transaction& transaction, int op
                    fault + ".";
         }
     }
-    return {};
+    return moved_from_fault(transaction, written);
 }
 
 Version version_needed(const server::v1::Transaction& transaction) {
+    if (has_moves(transaction)) {
+        return moves_version;
+    }
     if (transaction.operations_size() > small_transaction_operations_max ||
         transaction.omits_prev_values()) {
-        static_assert(large_transactions_version > etcd_version, "no operation needs more");
+        static_assert(large_transactions_version > etcd_version, "no other operation needs more");
         return large_transactions_version;
     }
     Version version = transactions_version;
@@ -222,13 +325,17 @@ Version version_needed(const server::v1::Transaction& transaction) {
     return version;
 }
 
+bool has_moves(const server::v1::Transaction& transaction) {
+    return std::ranges::any_of(transaction.operations(), &OperationMessage::has_move);
+}
+
 bool only_reads(const server::v1::Transaction& transaction) {
     return std::ranges::all_of(transaction.operations(),
                                [](const auto& each) { return each.has_get() || each.has_check(); });
 }
 
 std::vector<NameUse> uses_of(const server::v1::Transaction& transaction, Version version) {
-    return uses_of(decode_operations(transaction), version);
+    return uses_of(decode_operations(transaction, version), version);
 }
 
 std::optional<Write> decode_transaction(const server::v1::TransactionCommand& command,
@@ -239,10 +346,26 @@ std::optional<Write> decode_transaction(const server::v1::TransactionCommand& co
         command.idempotency_key().size() > idempotency_key_bytes_max) {
         return std::nullopt;
     }
-    Write write = decode_operations(transaction);
+    Write write = decode_operations(transaction, version);
+    link_operations(write.operations);
     write.idempotency = {command.idempotency_key(), command.idempotency_fingerprint()};
     write.backlog_values = write.operations.size();
     return write;
+}
+
+void take_moved_values(const StateMachine& machine, Write& write) {
+    for (Write::Operation& put : write.operations) {
+        // Without a source, the removal fails.
+        std::optional<Value> source = put.takes_value ? machine.get(put.move.from) : std::nullopt;
+        if (!source) {
+            continue;
+        }
+        put.marks = {source->is_lock(), source->marks.type()};
+        put.ttl_ns = source->deadline_ns == 0 ? 0 : source->deadline_ns - machine.time_ns();
+        put.shared_value = std::move(source->bytes);
+        put.value = *put.shared_value;
+        put.lease = write.moved_leases.emplace_back(std::move(source->lease)).or_empty();
+    }
 }
 
 Output transaction_output(const Write& write, const Write::Outcome& outcome,
@@ -250,15 +373,22 @@ Output transaction_output(const Write& write, const Write::Outcome& outcome,
     const Index index = machine.applied_index();
     server::v1::TransactionOutput message;
     message.set_index(index);
+    // A move has two operations in the write, and one in the client's transaction.
+    std::size_t counted = 0;
+    std::size_t moves_before = 0;
     for (const Write::Rejection& failure : outcome.failures) {
+        for (; counted < failure.operation; ++counted) {
+            moves_before += write.operations[counted].takes_value ? 1U : 0U;
+        }
         server::v1::TransactionFailure& added = *message.add_failed();
-        added.set_operation(static_cast<std::uint32_t>(failure.operation));
+        added.set_operation(static_cast<std::uint32_t>(failure.operation - moves_before));
         set_any_name(failure.name, added);
         added.set_current_index(failure.current_index);
         added.set_reason(static_cast<server::v1::TransactionFailure::Reason>(failure.reason));
     }
     for (std::size_t i = 0; i < outcome.results.size(); ++i) {
         encode_result(write.operations[i], outcome.results[i], machine, *message.add_results());
+        i += write.operations[i].takes_value ? 1U : 0U;
     }
     // The message is freed before the next copy is made, because a result can have megabytes.
     const std::string serialized = std::exchange(message, {}).SerializeAsString();

@@ -57,7 +57,30 @@ void set_any_prefix(std::string_view prefix, Message& message) {
     *(is_valid_utf8(prefix) ? message.mutable_prefix() : message.mutable_prefix_bytes()) = prefix;
 }
 
-// The name or prefix of an operation; empty if it has none.
+inline const std::string& any_from(const server::v1::TransactionOperation::Move& move) {
+    return move.from_bytes().empty() ? move.from() : move.from_bytes();
+}
+inline const std::string& any_to(const server::v1::TransactionOperation::Move& move) {
+    return move.to_bytes().empty() ? move.to() : move.to_bytes();
+}
+
+// A type that this program doesn't know counts as none.
+inline ValueType value_type_of(server::v1::ValueType type) {
+    return server::v1::ValueType_IsValid(type) ? static_cast<ValueType>(type) : ValueType::unknown;
+}
+// `Message` is a put or a ValueCommand.
+template <class Message>
+WantedMarks wanted_marks_of(const Message& message) {
+    return {message.has_lock() ? std::optional(message.lock()) : std::nullopt,
+            value_type_of(message.type())};
+}
+template <class Message>
+void set_wanted_marks(WantedMarks marks, Message& message) {
+    marks.is_lock ? message.set_lock(*marks.is_lock) : message.clear_lock();
+    message.set_type(static_cast<server::v1::ValueType>(marks.type));
+}
+
+// The name or prefix of an operation, or the target of a move; empty if it has none.
 std::string_view operation_name(const server::v1::TransactionOperation& operation);
 
 // Why no state allows this transaction; empty: one may.
@@ -66,6 +89,9 @@ std::string transaction_fault(const server::v1::Transaction& transaction,
 
 // The first cluster version that has all it uses.
 Version version_needed(const server::v1::Transaction& transaction);
+
+// Whether it has a move operation. A put with `moved_from` is none.
+bool has_moves(const server::v1::Transaction& transaction);
 
 // Whether it has only gets and checks: see read_transaction().
 bool only_reads(const server::v1::Transaction& transaction);
@@ -77,6 +103,9 @@ std::vector<NameUse> uses_of(const server::v1::Transaction& transaction,
 // None if the command is invalid in this cluster version.
 std::optional<Write> decode_transaction(const server::v1::TransactionCommand& command,
                                         Version version);
+
+// Gives the puts of moves the present values of their sources. Call it right before the write runs.
+void take_moved_values(const StateMachine& machine, Write& write);
 
 // Output::value has the bytes of a TransactionOutput. Status::conflict: an operation failed.
 Output transaction_output(const Write& write, const Write::Outcome& outcome,

@@ -12,6 +12,7 @@
 
 #include "fsm/attribution.h"
 #include "fsm/bytes.h"
+#include "fsm/marks.h"
 
 namespace cairn::fsm {
 
@@ -61,8 +62,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  23  the catalog records the certificate names that were bound to a token (catalog.h)
 //  24  binding a certificate name fails if a user owns it; administrators reserve and release names
 //  25  transactions of 10,000 operations, which can omit previous values; comments (attribution.h)
+//  26  values record whether they are locks, and their type (marks.h); moves (attribution.h)
 using Version = std::uint32_t;
-constexpr Version latest_version = 25;
+constexpr Version latest_version = 26;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -91,6 +93,8 @@ constexpr Version bound_certificates_version = 23;
 constexpr Version certificate_owners_version = 24;
 constexpr Version large_transactions_version = 25;
 constexpr Version comments_version = 25;
+constexpr Version marks_version = 26;
+constexpr Version moves_version = 26;
 // Nodes can replay all versions, but serve only from this one on. They raise older data to it at
 // once, and refuse peers that support less.
 constexpr Version oldest_served_version = 25;
@@ -107,8 +111,11 @@ struct Value {
     Bytes lease = {};              // the name of the value that this one ends with; null: none
     // Both are 0 unless it has replaced another value, and before cluster version 10.
     Index first_index = 0;
-    std::uint64_t overwrites = 0;
+    std::uint64_t overwrites : 56 = 0;  // the next member shares its word
+    Marks marks = {};
 
+    bool is_temporary() const { return deadline_ns != 0 || lease; }
+    bool is_lock() const { return marks.is_lock(is_temporary()); }
     // The entry that created the name, and the number of writes from that one on.
     Index create_index() const { return overwrites == 0 ? index : first_index; }
     std::uint64_t version() const { return overwrites + 1; }
@@ -128,6 +135,7 @@ struct PastValue {
     Index index = 0;
     ValueNotes notes = {};
     Bytes lease = {};  // of earlier versions only since cluster version 7
+    Marks marks = {};  // it has no deadline, so a lock always has its mark from version 26 on
 };
 
 // The last versions of a name before the current one.
@@ -265,11 +273,12 @@ struct Event {
     Index at_index = 0;
     std::uint32_t at_position = 0;
     bool last_of_index = false;
+    bool records_moves = false;  // it is from moves_version or later
     std::string name;
     Value value;                      // created, updated: the new one; deleted: the old one
     std::optional<Value> prev_value;  // updated: the one before
 
-    // Events from a snapshot lack these three.
+    // Events from a snapshot lack these three, and `records_moves`.
     std::int64_t time_ns = 0;      // UTC
     Attribution attribution = {};  // an expiry has none
     // The ended value had been overdue, and so hidden from lists, since this entry. 0: it hadn't.
@@ -290,7 +299,7 @@ struct Event {
                (prev_value ? prev_value->bytes.or_empty().size() : 0);
     }
     std::size_t memory_bytes() const {
-        return sizeof(Event) + name.size() + value_bytes() + attribution.comment_bytes();
+        return sizeof(Event) + name.size() + value_bytes() + attribution.detail_bytes();
     }
 };
 

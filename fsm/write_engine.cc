@@ -177,6 +177,8 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
     const Index current = index_of(operation.name);
     if (!operation.condition.holds(current)) {
         fail(operation, operation.name, Reason::condition);
+    } else if (operation.spares_lease && machine_.leases_.ties().contains(operation.name)) {
+        fail(operation, operation.name, Reason::is_lease);
     } else if (deletes_too_many(operation, current != 0)) {
         fail(operation, operation.name, Reason::too_many);
     }
@@ -262,9 +264,49 @@ void StateMachine::WriteEngine::fail(const Operation& operation, std::string_vie
 // ---- effects
 
 Write::Result StateMachine::WriteEngine::apply(const Operation& operation) {
+    if (operation.move.empty()) {
+        return apply_without_move(operation);
+    }
+    const Attribution shared = machine_.attribution_;
+    machine_.attribution_ = shared.with(operation.move);
+    Write::Result result = apply_without_move(operation);
+    machine_.attribution_ = shared;
+    return result;
+}
+
+// A value whose time is over gets the shortest TTL, and expires with the next entry.
+std::int64_t StateMachine::WriteEngine::deadline_of(const Operation& operation) const {
+    std::int64_t ttl_ns = operation.ttl_ns;
+    if (operation.expire_ns != 0) {
+        const std::int64_t now_ns = utc_of(machine_.time_ns_, machine_.utc_offset_ns_);
+        ttl_ns = std::clamp<std::int64_t>(operation.expire_ns - now_ns, 1, ttl_ns_max);
+    }
     const std::int64_t left_ns = std::numeric_limits<std::int64_t>::max() - machine_.time_ns_;
-    const std::int64_t deadline_ns =
-        operation.ttl_ns == 0 ? 0 : machine_.time_ns_ + std::min(operation.ttl_ns, left_ns);
+    return ttl_ns == 0 ? 0 : machine_.time_ns_ + std::min(ttl_ns, left_ns);
+}
+
+Marks StateMachine::WriteEngine::marks_of(const Operation& put, const Value& value,
+                                          const Value* replaced) const {
+    if (machine_.version_ < marks_version) {
+        return {};
+    }
+    const bool is_conditional =
+        put.condition != Write::Condition() || put.is_checked || put.keeps_expiry;
+    LockMark lock = value.is_temporary() ? LockMark::setting : LockMark::none;
+    if (value.lease && lease_id_of(*value.lease) != 0) {
+        lock = LockMark::none;
+    } else if (put.marks.is_lock) {
+        lock = *put.marks.is_lock ? LockMark::lock : lock;
+    } else if (is_conditional && replaced == nullptr) {
+        lock = value.is_temporary() ? LockMark::lock : lock;
+    } else if (is_conditional && replaced->is_lock()) {
+        lock = replaced->marks.lock();
+    }
+    return {lock, put.marks.type};
+}
+
+Write::Result StateMachine::WriteEngine::apply_without_move(const Operation& operation) {
+    const std::int64_t deadline_ns = deadline_of(operation);
     switch (operation.action) {
         case Action::get:
             return {.found = machine_.get(operation.name)};
@@ -294,6 +336,7 @@ std::optional<Value> StateMachine::WriteEngine::put(const Operation& operation,
     Stored* const found = find_to_change(operation.name);
     if (found == nullptr) {
         FSM_INVARIANT(!operation.keeps_expiry);
+        value.marks = marks_of(operation, value, nullptr);
         machine_.create(operation.name, std::move(value), events_);
         return std::nullopt;
     }
@@ -302,6 +345,7 @@ std::optional<Value> StateMachine::WriteEngine::put(const Operation& operation,
         value.deadline_ns = previous.deadline_ns;
         value.lease = previous.lease;
     }
+    value.marks = marks_of(operation, value, &previous);
     machine_.replace(*found, std::move(value), events_);
     return previous;
 }

@@ -62,6 +62,14 @@ struct Write {
         bool copies_previous = false;  // into the output, where it counts as returned
         Bytes shared_value = {};  // the bytes that `value` is a view of, if they are stored already
         std::string_view range_end = {};  // remove_range: NameRange::end
+        // The rest is for cluster version 26.
+        WantedMarks marks = {};
+        bool is_checked = false;    // another operation has a condition for its name
+        bool spares_lease = false;  // it fails if values are tied to the name
+        // A move of the API is such a put, and then the removal of `move.from`.
+        bool takes_value = false;
+        std::int64_t expire_ns = 0;  // UTC; unless it is 0, it replaces ttl_ns
+        Move move = {};
 
         bool writes() const { return action != Action::check && action != Action::get; }
         // Not for remove_prefix, which is alone in its write.
@@ -82,7 +90,14 @@ struct Write {
 
     struct Rejection {
         // The numbers are those of TransactionFailure::Reason.
-        enum class Reason : std::uint8_t { condition, no_lease, lease_full, lease_tied, too_many };
+        enum class Reason : std::uint8_t {
+            condition,
+            no_lease,
+            lease_full,
+            lease_tied,
+            too_many,
+            is_lease
+        };
         std::size_t operation = 0;
         std::string_view name;  // of the operation or of a lease
         Index current_index = 0;
@@ -112,6 +127,7 @@ struct Write {
     bool breaks_limits = false;
     // Treats overdue values like any other, and expires none: see etcd/commands.h.
     bool sees_overdue = false;
+    std::vector<Bytes> moved_leases = {};  // the operations have views of them
 };
 
 // The rights that a write needs.
@@ -161,6 +177,10 @@ class StateMachine::WriteEngine {
     void fail(const Operation& operation, std::string_view name, Reason reason);
 
     Write::Result apply(const Operation& operation);
+    Write::Result apply_without_move(const Operation& operation);
+    std::int64_t deadline_of(const Operation& operation) const;
+    // `replaced` is null if the put creates its value.
+    Marks marks_of(const Operation& put, const Value& value, const Value* replaced) const;
     std::optional<Value> put(const Operation& operation, std::int64_t deadline_ns);
     std::optional<Value> remove(std::string_view name);
     std::size_t remove_prefix(std::string_view prefix);

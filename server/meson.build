@@ -207,6 +207,7 @@ plan_sources = files(
   'plan/searches.cc',
   'plan/service_reads.cc',
   'plan/undo.cc',
+  'plan/undone_moves.cc',
 )
 
 # the methods of the etcd API

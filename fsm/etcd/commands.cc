@@ -24,6 +24,7 @@ Refusal refusal_for(Write::Rejection::Reason reason) {
             return Refusal::too_many_keys;
         case Reason::no_lease:  // an earlier operation deletes the lease that a put keeps
         case Reason::condition:
+        case Reason::is_lease:
             break;
     }
     return Refusal::key_not_found;

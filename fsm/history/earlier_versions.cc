@@ -7,6 +7,14 @@
 
 namespace cairn::fsm {
 
+namespace {
+
+Marks past_marks(const Value& value) {
+    return value.is_lock() ? Marks(LockMark::lock, value.marks.type()) : value.marks;
+}
+
+}  // namespace
+
 std::optional<PastValue> Past::add(PastValue version) {
     if (ring_.size() < versions_max) {
         if (ring_.size() == ring_.capacity()) {
@@ -151,9 +159,10 @@ void EarlierVersions::add_deleted(DeletedValue deleted) {
 }
 
 std::int64_t EarlierVersions::keep_replaced(const Context& context, StoredValue& old, Past& past) {
+    const Marks marks = context.version >= marks_version ? past_marks(old) : Marks();
     return remember(context,
                     {std::move(old.bytes), old.index, std::move(old.notes),
-                     context.version >= attributes_version ? std::move(old.lease) : nullptr},
+                     context.version >= attributes_version ? std::move(old.lease) : nullptr, marks},
                     past);
 }
 
@@ -177,7 +186,8 @@ void EarlierVersions::for_each_version(const StoredValues& values, const WriteTi
     PastValue newest;
     const Past* past = nullptr;
     if (const Stored* const stored = values.find(name)) {
-        newest = {stored->bytes(), stored->index(), stored->notes(), stored->lease()};
+        newest = {stored->bytes(), stored->index(), stored->notes(), stored->lease(),
+                  past_marks(stored->value())};
         past = &stored->past();
     } else if (const DeletedValue* const deleted = deleted_.find(name)) {
         newest = deleted->deletion;

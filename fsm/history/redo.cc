@@ -91,8 +91,11 @@ bool Redo::carry_out(const Event& event) {
     caused_.clear();
     matched_ = 0;
     machine_.attribution_.assign(event.attribution.author(), event.attribution.comment());
-    if (event.attribution.comment_bytes() != 0) {
+    if (!event.attribution.comment().empty()) {
         require(comments_version);
+    }
+    if (const Move move = event.attribution.move(); !move.empty()) {
+        machine_.attribution_ = machine_.attribution_.with(move);
     }
     Stored* const stored = machine_.values_.find(event.name);
     if ((stored == nullptr) != (event.kind == Event::Kind::created) ||

@@ -273,7 +273,7 @@ bool PinnedState::write_overdue(const History& history, Index index, Part& part)
 
 void PinnedState::write_extras(const Event& event, Part& part) {
     const Value* const prev_value = event.prev_value ? &*event.prev_value : nullptr;
-    const std::string fields = snapshot::fields_of(event.value, prev_value);
+    const std::string fields = snapshot::fields_of_event(event.value, prev_value);
     std::string leases;
     snapshot::append_extras(
         {.lease = event.value.lease, .prev_lease = prev_value ? prev_value->lease : nullptr},

@@ -161,7 +161,7 @@ void SnapshotLoader::on_fields() {
     }
     if (machine_.revision_ != 0) {
         fields_record_ = record_;
-        if (values_ == header_.values) {  // those of a value are added with its record
+        if (!tokens_left_) {  // those of a value are added with its record
             digest_.add(record_);
         }
         return wait_for_tag();
@@ -207,21 +207,6 @@ void SnapshotLoader::on_catalog() {
     wait_for_tag();
 }
 
-bool SnapshotLoader::take_fields(Value& value, Value* prev_value) {
-    if (fields_record_.empty()) {
-        return true;
-    }
-    const auto set = [](Value& target, Index first_index, std::uint64_t overwrites) {
-        target.first_index = first_index;
-        target.overwrites = overwrites;
-        return (first_index == 0) == (overwrites == 0) && first_index < target.index;
-    };
-    const bool fit = set(value, fields_.first_index(), fields_.overwrites()) &&
-                     (prev_value == nullptr ||
-                      set(*prev_value, fields_.prev_first_index(), fields_.prev_overwrites()));
-    return fit && snapshot::fields_of(value, prev_value) == std::exchange(fields_record_, {});
-}
-
 void SnapshotLoader::on_tag() {
     const bool values_left = values_ < header_.values;
     const bool outcomes_left = outcomes_ < header_.outcomes;
@@ -230,14 +215,14 @@ void SnapshotLoader::on_tag() {
                           : tokens_left_  ? snapshot::tokens_tag
                           : events_left_  ? snapshot::event_tag
                                           : snapshot::footer_tag;
-    if (header_.version >= etcd_version && record_[0] == snapshot::fields_tag &&
-        fields_record_.empty() && !next_.has_notes && extras_.empty() &&
-        (expected == snapshot::value_tag || expected == snapshot::event_tag)) {
-        return expect(snapshot::fields_head_bytes - 1, &SnapshotLoader::on_fields_head);
-    }
     // Notes come before each value, and after the values before each deletion.
     const bool has_notes = header_.version >= transactions_version;
     const bool may_be_notes = values_left || (outcomes_ == 0 && tokens_left_);
+    if (header_.version >= etcd_version && record_[0] == snapshot::fields_tag &&
+        fields_record_.empty() && !next_.has_notes && extras_.empty() &&
+        (may_be_notes || expected == snapshot::event_tag)) {
+        return expect(snapshot::fields_head_bytes - 1, &SnapshotLoader::on_fields_head);
+    }
     if (has_notes && !next_.has_notes && may_be_notes && extras_.empty() &&
         record_[0] == snapshot::notes_tag) {
         return expect(snapshot::notes_head_bytes - 1, &SnapshotLoader::on_notes_head);
@@ -245,7 +230,8 @@ void SnapshotLoader::on_tag() {
     if (next_.has_notes && comment_.empty() && record_[0] == snapshot::comment_tag) {
         return expect(snapshot::comment_head_bytes - 1, &SnapshotLoader::on_comment_head);
     }
-    if (has_notes && (next_.has_notes || values_left || past_.exists())) {
+    if (has_notes && (next_.has_notes || values_left || past_.exists() ||
+                      (tokens_left_ && !fields_record_.empty()))) {
         return next_.has_notes && record_[0] == snapshot::value_tag
                    ? expect(snapshot::value_head_bytes - 1, &SnapshotLoader::on_value_head)
                    : fail("unexpected record type");
@@ -309,7 +295,9 @@ void SnapshotLoader::on_notes_head() {
     const bool is_older = head.has(NotesHead::older);
     is_deletion_ = head.has(NotesHead::deletion);
     const bool is_before_7 = header_.version < attributes_version;
-    if (head.flags >= 2 * NotesHead::truncated || head.time_ns < 0 ||
+    Marks marks;
+    if (!set_marks(marks, head.flags >> NotesHead::marks_shift) ||
+        (is_deletion_ && marks != Marks()) || head.time_ns < 0 ||
         (is_before_7 && head.time_ns > header_.time_ns) || head.by_bytes > token_name_bytes_max ||
         (head.has(NotesHead::expired) && !is_deletion_) ||
         (head.lease_bytes > 0 && (is_deletion_ || (is_before_7 && is_older)))) {
@@ -323,7 +311,8 @@ void SnapshotLoader::on_notes_head() {
              .is_older = is_older,
              .notes = {.time_ns = head.time_ns,
                        .expired = head.has(NotesHead::expired),
-                       .is_truncated = head.has(NotesHead::truncated)}};
+                       .is_truncated = head.has(NotesHead::truncated)},
+             .marks = marks};
     by_bytes_ = head.by_bytes;
     expect(head.by_bytes + head.lease_bytes, &SnapshotLoader::on_notes);
 }
@@ -467,10 +456,8 @@ void SnapshotLoader::on_value() {
     }
     record.index = value_.index;
     record.deadline_ns = value_.deadline_ns;
-    record.fields = fields_record_;
-    Value value{.index = record.index, .deadline_ns = record.deadline_ns};
-    if ((!record.fields.empty() && (is_deletion || record.is_older)) ||
-        !take_fields(value, nullptr)) {
+    Value value{.index = record.index, .deadline_ns = record.deadline_ns, .marks = record.marks};
+    if (!take_version_fields(record, value)) {
         return fail("invalid fields of a value");
     }
     snapshot::add_record(last_name_, record, digest_);
@@ -482,7 +469,7 @@ void SnapshotLoader::on_value() {
     }
     past_.is_truncated = past_.is_truncated || is_truncated;
     PastValue version{std::move(record.bytes), record.index, std::move(record.notes),
-                      std::move(record.lease)};
+                      std::move(record.lease), record.marks};
     if (record.is_older) {
         machine_.earlier_.count_loaded(version);
         if (past_.add(std::move(version))) {

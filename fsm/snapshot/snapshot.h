@@ -67,8 +67,11 @@ class SnapshotLoader {
     void on_fields();
     void on_catalog_head();
     void on_catalog();
-    // Gives these values the fields that came before their record. False if they don't fit.
-    bool take_fields(Value& value, Value* prev_value);
+    // These use the fields that came before a record. They return false if those don't fit.
+    bool take_version_fields(snapshot::Record& record, Value& value);
+    bool take_event_fields(Event& event);
+    bool set_counts(Value& value, Index first_index, std::uint64_t overwrites) const;
+    bool set_marks(Marks& marks, std::uint64_t bits) const;
     void on_extras_head();
     void on_extras();
     void on_notes_head();

@@ -69,7 +69,7 @@ void SnapshotLoader::on_event() {
         event.prev_value->lease = std::move(extras.prev_lease);
         digest_.add_part(*event.prev_value->bytes);
     }
-    if (!take_fields(event.value, event.prev_value ? &*event.prev_value : nullptr)) {
+    if (!take_event_fields(event)) {
         return fail("invalid fields of an event");
     }
     if (!is_name(event.name) || !machine_.history_.restore(std::move(event), event_.overdue_ns)) {

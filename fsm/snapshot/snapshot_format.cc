@@ -49,7 +49,8 @@ std::uint64_t flags_of(const Record& record) {
     return (record.bytes ? 0 : NotesHead::deletion) |
            (record.notes.expired ? NotesHead::expired : 0) |
            (record.is_older ? NotesHead::older : 0) |
-           (record.notes.is_truncated ? NotesHead::truncated : 0);
+           (record.notes.is_truncated ? NotesHead::truncated : 0) |
+           std::uint64_t{record.marks.bits()} << NotesHead::marks_shift;
 }
 
 Extras extras_of(const KeptOutcome& outcome) {
@@ -68,7 +69,9 @@ void take_older(const Past& past, std::vector<Record>& records) {
                            .has_notes = true,
                            .is_older = true,
                            .lease = older.lease,
-                           .notes = older.notes});
+                           .notes = older.notes,
+                           .marks = older.marks,
+                           .fields = fields_of_version(0, 0, older.notes.attribution.move())});
     }
     records.back().notes.is_truncated = past.is_truncated;
 }
@@ -125,13 +128,29 @@ std::string fields_of(const StateMachine& machine) {
     return fields_record(fields);
 }
 
-std::string fields_of(const Value& value, const Value* prev_value) {
+std::string fields_of_version(Index first_index, std::uint64_t overwrites, Move move) {
+    if (first_index == 0 && overwrites == 0 && move.empty()) {
+        return {};
+    }
     server::v1::SnapshotFields fields;
+    fields.set_first_index(first_index);
+    fields.set_overwrites(overwrites);
+    if (!move.empty()) {
+        fields.set_moved_from(std::string(move.from));
+        fields.set_moved_to(std::string(move.to));
+    }
+    return fields_record(fields);
+}
+
+std::string fields_of_event(const Value& value, const Value* prev_value) {
+    server::v1::SnapshotFields fields;
+    fields.set_marks(value.marks.bits());
     fields.set_first_index(value.first_index);
     fields.set_overwrites(value.overwrites);
     if (prev_value != nullptr) {
         fields.set_prev_first_index(prev_value->first_index);
         fields.set_prev_overwrites(prev_value->overwrites);
+        fields.set_prev_marks(prev_value->marks.bits());
     }
     return fields_record(fields);
 }
@@ -149,20 +168,25 @@ void append_extras(const Extras& extras, std::string& out) {
 
 void take_apart(const Stored& stored, Version version, std::vector<Record>& records) {
     Value value = stored.value();
-    std::string fields = fields_of(value);
+    std::string fields =
+        fields_of_version(value.first_index, value.overwrites, stored.attribution().move());
     records.push_back({.bytes = std::move(value.bytes),
                        .index = value.index,
                        .deadline_ns = value.deadline_ns,
                        .has_notes = version >= transactions_version,
                        .lease = std::move(value.lease),
                        .notes = stored.notes(),
+                       .marks = value.marks,
                        .fields = std::move(fields)});
     take_older(stored.past(), records);
 }
 
 void take_apart(const DeletedValue& deleted, std::vector<Record>& records) {
-    records.push_back(
-        {.index = deleted.deletion.index, .has_notes = true, .notes = deleted.deletion.notes});
+    const PastValue& deletion = deleted.deletion;
+    records.push_back({.index = deletion.index,
+                       .has_notes = true,
+                       .notes = deletion.notes,
+                       .fields = fields_of_version(0, 0, deletion.notes.attribution.move())});
     take_older(deleted.past, records);
 }
 

@@ -14,7 +14,8 @@
 //   fields   'f' bytes:2 bytes[]   from version 10, after the limits and before each value or event
 //            that has any. A SnapshotFields message of command.proto: new fields go there.
 //   catalog  'c' bytes:4 bytes[]   from version 14, after the fields of the state
-//   notes    'n' flags:1 time_ns:8 by_bytes:1 lease_bytes:2 by[] lease[]   before each value
+//   notes    'n' flags:1 time_ns:8 by_bytes:1 lease_bytes:2 by[] lease[]   before each value.
+//            From version 26, the upper half of the flags has the value's marks
 //   comment  'm' bytes:2 bytes[]   from version 25, between the notes and a value that has one
 //   value    'v' name_bytes:2 bytes:4 index:8 deadline_ns:8 name[] bytes[]
 //   extras   'x' owner:8 lease_bytes:2 prev_lease_bytes:2 lease[] prev_lease[]   from version 7,
@@ -167,7 +168,8 @@ struct Record {
     bool is_older = false;   // a later version of the same name follows
     Bytes lease;
     ValueNotes notes;
-    std::string fields;  // see fields_of()
+    Marks marks;
+    std::string fields;  // see fields_of_version()
 };
 
 // What version 7 adds to an outcome or an event.
@@ -188,6 +190,7 @@ struct LimitsRecord {
 
 struct [[gnu::packed]] NotesHead {
     enum Flag : std::uint8_t { deletion = 1, expired = 2, older = 4, truncated = 8 };
+    static constexpr unsigned marks_shift = 8 - Marks::bit_count;
     bool has(Flag flag) const { return (flags & flag) != 0; }
 
     std::uint8_t flags = 0;
@@ -271,10 +274,11 @@ void append_header(const Header& header, std::string& out);
 // into the digest as one string.
 std::vector<std::string> head_records(const StateMachine& machine,
                                       std::uint64_t versions_grace_bytes);
-// The whole 'f' record; empty if there is none. `prev_value` is that of an event, or null.
+// The whole 'f' record; empty if there is none. `prev_value` may be null.
 std::string fields_record(const server::v1::SnapshotFields& fields);
 std::string fields_of(const StateMachine& machine);
-std::string fields_of(const Value& value, const Value* prev_value = nullptr);
+std::string fields_of_version(Index first_index, std::uint64_t overwrites, Move move);
+std::string fields_of_event(const Value& value, const Value* prev_value);
 // Nothing if they are empty.
 void append_extras(const Extras& extras, std::string& out);
 // The records of a name, in reverse: the first is the last to write.

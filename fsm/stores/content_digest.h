@@ -1,4 +1,4 @@
-// Hashes what a move must keep: the values with their revisions and leases, the tokens that
+// Hashes what a move must keep: the values with their revisions, leases and marks, the tokens that
 // don't expire, and the users and roles. Two clusters compare their results, so the hash must not
 // change between releases.
 //
@@ -56,6 +56,9 @@ class ContentDigest {
         digest_.add(stored.create_index());
         digest_.add(stored.overwrites());
         digest_.add(stored.deadline_ns() == 0 ? 0U : 1U);  // each new leader restarts etcd's leases
+        if (stored.marks() != Marks()) {
+            digest_.add(stored.marks().bits());
+        }
     }
 
     Digest digest_;

@@ -43,6 +43,7 @@ bool Stored::is_worth_moving(const RelocationFilter& filter) const {
 
 StoredValue Stored::take() {
     StoredValue value{{std::move(bytes_), index_, deadline_ns()}};
+    value.marks = marks_;
     value.notes = {.time_ns = time_ns_,
                    .attribution = std::move(has_details_ ? details_->attribution : attribution_)};
     if (has_details_) {
@@ -57,9 +58,10 @@ StoredValue Stored::take() {
 void Stored::put(StoredValue&& value) {
     bytes_ = std::move(value.bytes);
     index_ = value.index;
+    marks_ = value.marks;
     time_ns_ = value.notes.time_ns;
     if (!has_details_ && value.deadline_ns == 0 && !value.lease && !value.past.exists() &&
-        value.overwrites == 0 && value.notes.attribution.comment_bytes() == 0) {
+        value.overwrites == 0 && !value.notes.attribution.has_details()) {
         attribution_ = std::move(value.notes.attribution);
         return;
     }

@@ -1,8 +1,8 @@
 // A name with its current value, in as little memory as possible: a state can have millions.
 //
-// One allocation holds the name and what every value has. A deadline, a lease, a comment and what
-// is known of earlier versions are in a second one, which most small values don't need. Owned by
-// StoredValues.
+// One allocation holds the name and what every value has. A deadline, a lease, a comment, a move
+// and what is known of earlier versions are in a second one, which most small values don't need.
+// Owned by StoredValues.
 #pragma once
 
 #include <cstdint>
@@ -29,6 +29,7 @@ class Stored {
     Index index() const { return index_; }
     std::int64_t deadline_ns() const { return details().deadline_ns; }
     const Bytes& lease() const { return details().lease; }
+    Marks marks() const { return marks_; }
     const Past& past() const { return details().past; }
     // May be null if it has no earlier versions.
     Past* past_to_change() { return has_details_ ? &details_->past : nullptr; }
@@ -36,7 +37,7 @@ class Stored {
     std::uint64_t data_bytes() const {
         const std::uint64_t bytes = value_overhead_bytes + name_bytes_ + bytes_.size();
         return has_details_ ? bytes + details_->lease.or_empty().size() +
-                                  details_->attribution.comment_bytes()
+                                  details_->attribution.detail_bytes()
                             : bytes;
     }
     const Attribution& attribution() const {
@@ -46,7 +47,8 @@ class Stored {
     // What readers get.
     Value value() const {
         const Details& more = details();
-        return {bytes_, index_, more.deadline_ns, more.lease, more.first_index, more.overwrites};
+        return {bytes_,          index_, more.deadline_ns, more.lease, more.first_index,
+                more.overwrites, marks_};
     }
     // See Value.
     Index create_index() const { return overwrites() == 0 ? index_ : details_->first_index; }
@@ -58,6 +60,7 @@ class Stored {
     // Moves the value out. Only the name can be used until put() is called.
     StoredValue take();
     void put(StoredValue&& value);
+    void set_marks(Marks marks) { marks_ = marks; }
 
     // Starts to load it into the CPU's cache. Step 1 follows the pointers that step 0 has loaded.
     void prefetch(int step) const;
@@ -85,6 +88,7 @@ class Stored {
     };
     std::uint16_t name_bytes_ = 0;
     bool has_details_ = false;
+    Marks marks_;
     char name_ = 0;  // its first byte; the others follow
 };
 

@@ -1,5 +1,7 @@
 #include "server/history/record.h"
 
+#include <algorithm>
+
 #include "fsm/access/tokens.h"
 #include "fsm/text.h"
 #include "raft/base/crc32c.h"
@@ -12,12 +14,31 @@ namespace {
 
 constexpr std::size_t crc_bytes = 4;
 constexpr std::size_t fixed_bytes = record_prefix_bytes + 9;
-constexpr std::size_t numbers_bytes_max = fixed_bytes + 18 * varint_bytes_max;
+constexpr std::size_t numbers_bytes_max = fixed_bytes + 21 * varint_bytes_max;
 constexpr unsigned kind_mask = 3;
 static_assert(static_cast<unsigned>(Record::Kind::side_effects) <= kind_mask);
 constexpr unsigned expired_flag = 4;
 constexpr unsigned last_flag = 8;
 constexpr unsigned comment_flag = 16;
+constexpr unsigned records_moves_flag = 32;
+constexpr unsigned marks_flag = 64;
+constexpr unsigned move_flag = 128;
+
+std::uint64_t marks_of(const fsm::Event& event) {
+    const std::uint64_t prev_bits = event.prev_value ? event.prev_value->marks.bits() : 0;
+    return prev_bits << fsm::Marks::bit_count | event.value.marks.bits();
+}
+
+// Returns false if they are invalid.
+bool set_marks(std::uint64_t bits, fsm::Event& event) {
+    const auto marks = fsm::Marks::decode(bits & ((1U << fsm::Marks::bit_count) - 1));
+    const auto prev_marks = fsm::Marks::decode(bits >> fsm::Marks::bit_count);
+    event.value.marks = marks.value_or(fsm::Marks());
+    if (event.prev_value) {
+        event.prev_value->marks = prev_marks.value_or(fsm::Marks());
+    }
+    return marks_of(event) == bits;
+}
 
 // `put_body` writes at most `body_bytes` besides numbers, and returns their end.
 template <class PutBody>
@@ -29,7 +50,9 @@ void append_with_body(const Record& head, std::size_t body_bytes, const PutBody&
     char* const begin = out.data() + offset;
     begin[record_prefix_bytes] = static_cast<char>(
         static_cast<unsigned>(head.kind) | (head.expired ? expired_flag : 0) |
-        (head.last_of_index ? last_flag : 0) | (head.comment.empty() ? 0 : comment_flag));
+        (head.last_of_index ? last_flag : 0) | (head.comment.empty() ? 0 : comment_flag) |
+        (head.records_moves ? records_moves_flag : 0) | (head.has_marks ? marks_flag : 0) |
+        (head.has_move ? move_flag : 0));
     raft::put_little_endian(begin + record_prefix_bytes + 1, head.time_ns);
     char* next = put_varint(head.end.index, begin + fixed_bytes);
     next = put_varint(head.ended_index, put_varint(head.end.position, next));
@@ -70,7 +93,10 @@ Record record_of(const fsm::Event& event) {
             .ended_index = event.ended() == nullptr ? 0 : event.ended()->index,
             .by = event.attribution.author(),
             .name = event.name,
-            .comment = event.attribution.comment()};
+            .comment = event.attribution.comment(),
+            .records_moves = event.records_moves,
+            .has_marks = marks_of(event) != 0,
+            .has_move = !event.attribution.move().empty()};
 }
 
 Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns) {
@@ -81,12 +107,19 @@ void append_record(const fsm::Event& event, std::string& out) {
     const std::size_t lease_bytes =
         event.value.lease.or_empty().size() +
         (event.prev_value ? event.prev_value->lease.or_empty().size() : 0);
-    const auto put_body = [&event](char* next) {
+    const Record head = record_of(event);
+    const auto put_body = [&](char* next) {
+        next = head.has_marks ? put_varint(marks_of(event), next) : next;
+        if (head.has_move) {
+            const fsm::Move move = event.attribution.move();
+            next = put_text(move.to, put_text(move.from, next));
+        }
         next = put_value(event.value, put_varint(event.overdue_index, next));
         next = event.prev_value ? put_value(*event.prev_value, next) : next;
         return event.only_adds_ttl() ? put_varint(event.value.index, next) : next;
     };
-    append_with_body(record_of(event), event.value_bytes() + lease_bytes, put_body, out);
+    const std::size_t move_bytes = head.has_move ? event.attribution.detail_bytes() : 0;
+    append_with_body(head, event.value_bytes() + lease_bytes + move_bytes, put_body, out);
 }
 
 void append_record(const Record& head, std::string_view body, std::string& out) {
@@ -116,10 +149,13 @@ std::optional<Record> take_record(std::string_view& bytes) {
         .by = reader.text(),
         .name = reader.text(),
         .comment = (flags & comment_flag) != 0 ? reader.text() : std::string_view(),
+        .records_moves = (flags & records_moves_flag) != 0,
+        .has_marks = (flags & marks_flag) != 0,
+        .has_move = (flags & move_flag) != 0,
         .body = reader.rest(),
         .bytes = all};
     if (raft::get_little_endian<std::uint32_t>(all.data()) != raft::crc32c(all.substr(crc_bytes)) ||
-        !reader.is_complete() || flags >= 2 * comment_flag ||
+        !reader.is_complete() || (!record.is_event() && flags >= records_moves_flag) ||
         record.is_event() != (record.end.position > 0)) {
         return std::nullopt;
     }
@@ -133,14 +169,20 @@ std::optional<fsm::Event> event_of(const Record& record) {
         return std::nullopt;
     }
     VarintReader reader(record.body);
+    const std::uint64_t marks = record.has_marks ? reader.number() : 0;
+    const fsm::Move move = record.has_move ? fsm::Move{reader.text(), reader.text()} : fsm::Move();
+    if (std::max(move.from.size(), move.to.size()) > fsm::any_name_bytes_max) {
+        return std::nullopt;
+    }
     fsm::Event event{.kind = static_cast<fsm::Event::Kind>(record.kind),
                      .expired = record.expired,
                      .at_index = record.end.index,
                      .at_position = record.end.position - 1,
                      .last_of_index = record.last_of_index,
+                     .records_moves = record.records_moves,
                      .name = std::string(record.name),
                      .time_ns = record.time_ns,
-                     .attribution = fsm::Attribution(record.by, record.comment),
+                     .attribution = fsm::Attribution(record.by, record.comment, move),
                      .overdue_index = reader.number()};
     const bool is_deletion = record.kind == Record::Kind::deleted;
     event.value = take_value(reader, is_deletion ? record.ended_index : record.end.index);
@@ -153,8 +195,9 @@ std::optional<fsm::Event> event_of(const Record& record) {
             }
         }
     }
-    return reader.is_complete() && reader.rest().empty() ? std::optional(std::move(event))
-                                                         : std::nullopt;
+    return set_marks(marks, event) && reader.is_complete() && reader.rest().empty()
+               ? std::optional(std::move(event))
+               : std::nullopt;
 }
 
 fsm::TimedCursor decode_place(const server::v1::HistoryPlace& message) {

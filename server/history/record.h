@@ -8,9 +8,10 @@
 // and the CRC32C covers `size` too. The other numbers are varints, and texts have their size in
 // front. The body of an event is its overdue_index, its value, and for an update the previous one:
 //
-//   deadline_ns first_index overwrites lease bytes
+//   marks? (moved_from moved_to)? overdue_index {deadline_ns first_index overwrites lease bytes}[]
 //
-// A flag says whether there is a comment, since cluster version 25.
+// Flags say whether there is a comment, since cluster version 25, and whether there are marks and a
+// move. Another flag is set in all events since version 26. `marks` has those of both values.
 // An update that only adds a TTL ends with the index that the value keeps.
 #pragma once
 
@@ -40,6 +41,9 @@ struct Record {
     std::string_view by;
     std::string_view name;
     std::string_view comment = {};
+    bool records_moves = false;  // as in fsm::Event
+    bool has_marks = false;
+    bool has_move = false;
     // These members are set only in records that were read.
     std::string_view body = {};   // for side effects, a serialized SideEffects
     std::string_view bytes = {};  // all of it

@@ -34,20 +34,45 @@ std::size_t json_bytes(const Item& item) {
     const fsm::Attribution notes =
         item.changed_by ? item.changed_by->attribution : fsm::Attribution();
     return (item.deletes_source() ? 2U : 1U) * (json_bytes(item.name) + json_bytes(item.source)) +
-           json_bytes(item.detail) + json_bytes(notes.author()) + json_bytes(notes.comment());
+           json_bytes(item.moved_from) + json_bytes(item.moved_to) + json_bytes(item.detail) +
+           json_bytes(notes.author()) + json_bytes(notes.comment());
 }
 
 std::size_t json_bytes(const std::optional<Value>& value) {
-    constexpr std::size_t fields_bytes = 128;
+    constexpr std::size_t fields_bytes = 160;
     return value ? fields_bytes + json_bytes(value->bytes.or_empty()) +
                        json_bytes(value->lease.or_empty())
                  : 0;
 }
 
+const std::string& source_of_move(const Item& item) {
+    return item.is_rename ? item.source : item.moved_from;
+}
+
+void set_put(const Item& item, std::int64_t now_ns,
+             server::v1::TransactionOperation::Put& message) {
+    const Value& wanted = *item.wanted;
+    server::Put put{.name = item.name,
+                    .value = std::string(*wanted.bytes),
+                    .create = !item.now,
+                    .lease = std::string(wanted.lease.or_empty()),
+                    .marks = {.is_lock = false, .type = wanted.type}};
+    if (item.now) {
+        put.prev_index = item.now->index;
+    }
+    if (wanted.expire_ns != 0) {
+        put.ttl_ns = std::clamp<std::int64_t>(wanted.expire_ns - now_ns, 1, fsm::ttl_ns_max);
+        fsm::set_timestamp(wanted.expire_ns, *message.mutable_expire());
+    }
+    move_put(put, message);
+    message.set_moved_from(source_of_move(item));
+}
+
 }  // namespace
 
 bool Collector::add(Item item) {
-    const std::size_t name_bytes = item.name.size() + item.source.size();
+    const std::size_t name_bytes =
+        item.name.size() + item.source.size() + item.moved_from.size() + item.moved_to.size();
     const bool is_change = item.change_count() != 0;
     result.has_conflicts = result.has_conflicts || item.kind == Item::Kind::conflict;
     if (is_dry_run_) {
@@ -63,8 +88,7 @@ bool Collector::add(Item item) {
         result.is_truncated = true;
         return true;
     }
-    if (item.reason != Item::Reason::temporary && item.reason != Item::Reason::lease &&
-        item.reason != Item::Reason::conflict) {
+    if (!item.is_left_alone() && item.reason != Item::Reason::conflict) {
         depended_names.insert(item.name);
         if (!item.source.empty()) {
             depended_names.insert(item.source);
@@ -97,7 +121,10 @@ bool Collector::add(Item item) {
 
 void Collector::list(Item item) {
     constexpr std::size_t entry_fields_bytes = 72;
-    const unsigned entries = item.deletes_source() || item.changed_by ? 2 : 1;
+    const unsigned entries = item.deletes_source() || item.changed_by || !item.moved_from.empty() ||
+                                     !item.moved_to.empty()
+                                 ? 2
+                                 : 1;
     result.response_bytes += entries * entry_fields_bytes + json_bytes(item);
     result.items.push_back(std::move(item));
 }
@@ -107,7 +134,8 @@ void Collector::count_change(const Item& item) {
     const std::size_t operations = 1U + (item.source.empty() ? 0 : 1);
     change_count += item.change_count();
     written_bytes += operations * operation_bytes + item.name.size() + item.source.size() +
-                     (item.kind == Item::Kind::change ? content_bytes(item.wanted) : 0);
+                     source_of_move(item).size() + content_bytes(item.wanted) +
+                     (item.wanted ? item.wanted->lease.or_empty().size() : 0);
     is_too_large = written_bytes > body_bytes_max_ ||
                    std::cmp_greater(change_count, fsm::transaction_operations_max);
 }
@@ -115,6 +143,7 @@ void Collector::count_change(const Item& item) {
 server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
     server::v1::Transaction transaction;
     transaction.set_omits_prev_values(true);
+    transaction.set_spares_leases(true);  // a new tie doesn't change the index of its lease
     for (Item& item : result.items) {
         if (item.change_count() != 0) {
             add_operations(item, now_ns, transaction);
@@ -140,20 +169,10 @@ void Collector::add_operations(const Item& item, std::int64_t now_ns,
             operation.mutable_check()->set_index(index);
         }
     };
-    const bool is_put = item.kind == Item::Kind::change && item.wanted;
-    if (!is_put) {
-        add(item.name, item.now->index, !item.wanted);
+    if (item.wanted) {
+        set_put(item, now_ns, *transaction.add_operations()->mutable_put());
     } else {
-        server::Put put{.name = item.name, .value = std::string(*item.wanted->bytes)};
-        put.create = !item.now;
-        if (item.now) {
-            put.prev_index = item.now->index;
-        }
-        if (item.wanted->expire_ns != 0) {
-            put.ttl_ns =
-                std::clamp<std::int64_t>(item.wanted->expire_ns - now_ns, 1, fsm::ttl_ns_max);
-        }
-        move_put(put, *transaction.add_operations()->mutable_put());
+        add(item.name, item.now->index, true);
     }
     if (!item.source.empty()) {
         add(item.source, item.wanted->index, item.deletes_source());

@@ -9,6 +9,12 @@
 namespace cairn::plan {
 namespace {
 
+// A type that isn't known is no difference.
+bool is_equal(const Value& a, const Value& b) {
+    using enum fsm::ValueType;
+    return has_same_content(a, b) && (a.type == b.type || a.type == unknown || b.type == unknown);
+}
+
 class CopyPlanner {
  public:
     CopyPlanner(const Copy& copy, Planning& planning, PageBuilder& page)
@@ -122,12 +128,13 @@ bool CopyPlanner::is_wanted(const Item& item) const {
 }
 
 void CopyPlanner::add_item(Item item) {
+    const Request& request = page_.request();
     const std::optional<Omission> of_source =
-        item.wanted ? copy_omission(item.source, item.wanted, planning_.now_ns) : std::nullopt;
+        item.wanted ? omission_of(request, item.source, item.wanted) : std::nullopt;
     if (of_source) {
         const std::string detail = "has a source that " + std::string(of_source->detail);
         page_.add_omitted(std::move(item), {of_source->reason, detail});
-    } else if (const auto of_target = copy_omission(item.name, item.now, planning_.now_ns)) {
+    } else if (const auto of_target = omission_of(request, item.name, item.now)) {
         page_.add_omitted(std::move(item), *of_target);
     } else if (is_in_source(item)) {
         page_.add_conflict(std::move(item), Item::Reason::inside_source,
@@ -135,8 +142,7 @@ void CopyPlanner::add_item(Item item) {
     } else if (!fsm::is_storable_name(item.name)) {
         page_.add_conflict(std::move(item), Item::Reason::name_too_long,
                            "would have more than 4096 bytes");
-    } else if (has_same_content(item.now, item.wanted) &&
-               has_same_expiry(*item.now, *item.wanted)) {
+    } else if (item.now && item.wanted && is_equal(*item.now, *item.wanted)) {
         page_.add_unchanged(std::move(item));
     } else if (!item.now || !item.wanted || copy_.overwrites) {
         page_.add(std::move(item));

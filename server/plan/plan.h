@@ -27,6 +27,8 @@ struct Value {
     fsm::Bytes lease = {};       // null: none
     Index create_index = 0;      // 0: unknown
     bool is_lease = false;       // other values are tied to it; see Reads::get()
+    bool is_lock = false;
+    fsm::ValueType type = fsm::ValueType::unknown;
 
     bool is_temporary() const { return expire_ns != 0 || lease; }
 };
@@ -44,6 +46,8 @@ struct Change {
     bool is_expiry = false;
     std::optional<Value> before = {};  // none: it creates the value
     std::optional<Value> after = {};   // none: it deletes the value
+    std::string moved_to = {};         // the name that has got `before`; empty: none
+    bool may_be_move = false;          // see ChangesPage::lacks_moves; read_changes() sets it
 };
 
 // Both ends are included.
@@ -55,8 +59,6 @@ struct IndexRange {
 // Takes back the writes at these indexes, unless another write has changed one of their names.
 struct Undo {
     std::vector<IndexRange> ranges;  // at least one; they ascend, begin above 0 and don't overlap
-    // Also takes back values with a TTL, unless they look like locks.
-    bool restores_ttls = false;
 };
 
 // Makes values what they were right after the entry `to`. It has a prefix, a name or both.
@@ -83,8 +85,9 @@ struct Request {
     bool selects(std::string_view name) const { return !names || names->contains(name); }
 
     std::variant<Undo, Revert, Copy> action;
-    std::optional<Names> names = {};  // none: all. A copy takes a source's or a target's name
+    std::optional<Names> names = {};  // none: all. Either name of a copy or a move selects it
     bool skips_conflicts = false;
+    bool restores_ttls = true;  // otherwise it leaves values with a TTL or a lease alone
     // These three cut a page out of the plan.
     std::string after = {};               // Summary::next of the page before
     std::size_t items_max = SIZE_MAX;     // at least 1
@@ -98,34 +101,45 @@ struct Item {
     enum class Reason : std::uint8_t {
         none,
         unchanged,  // it already has the wanted content
-        temporary,
-        lease,     // other values are tied to it
+        temporary,  // because of Request::restores_ttls
+        lock,
+        lease,     // other values are tied to it, or its own lease has ended
+        expired,   // the wanted value's time is over, and the name has none
         exists,    // the target of a copy differs
         conflict,  // it is skipped because of Request::skips_conflicts
         changed,   // by a write that isn't undone
         inside_source,
         name_too_long,
+        only_copy,  // see UnrecordedMoves; such a conflict is never skipped
     };
 
-    // An equal target needs no write, but its source is renamed all the same.
+    // Whether it stays whatever it contains, so that a change of it doesn't outdate the plan.
+    bool is_left_alone() const {
+        return reason == Reason::temporary || reason == Reason::lock || reason == Reason::lease;
+    }
+    // The source also moves onto an equal target, so that the history records the move.
     bool deletes_source() const {
         return is_rename && (kind == Kind::change || reason == Reason::unchanged);
     }
-    // The number of values that it writes or deletes.
+    // The number of values that it changes or deletes.
     std::size_t change_count() const {
         return (kind == Kind::change ? 1U : 0U) + (deletes_source() ? 1U : 0U);
     }
 
     std::string name;
     std::optional<Value> now = {};     // at the plan's moment; none: there is no value
-    std::optional<Value> wanted = {};  // a change writes its bytes, and the time that it has left
+    std::optional<Value> wanted = {};  // a change writes it with its expiry, lease and type
     Kind kind = Kind::change;
     Reason reason = Reason::none;
-    std::string detail = {};  // the reason as a phrase that follows the name: "has an expiry"
+    std::string detail = {};  // the reason as a phrase that follows the name: "is a lock"
     std::string source = {};  // the name that has `wanted`, in a copy or rename; empty: none
     bool is_rename = false;   // only with a source
     // For a conflict of an undo, also a skipped one: the newest other write, without its values.
     std::optional<Change> changed_by = {};
+    // An undo moves `wanted` back from one name, and `now` back to another. Empty: it doesn't. The
+    // other name has a change too, which must be in the same transaction.
+    std::string moved_from = {};
+    std::string moved_to = {};
 };
 
 std::string_view name_of(Item::Reason reason);

@@ -81,8 +81,7 @@ std::string command_words(const Undo& undo) {
     for (const IndexRange& range : undo.ranges) {
         words += ' ' + range_text(range);
     }
-    return (undo.ranges.size() > shown_ranges_max ? "undo INDEX…" : words) +
-           (undo.restores_ttls ? " --restore-ttls" : "");
+    return undo.ranges.size() > shown_ranges_max ? "undo INDEX…" : words;
 }
 
 // The flags come first, so that names with a dash can follow "--".
@@ -134,10 +133,10 @@ std::optional<std::string> folder_read_by(const Request& request) {
 }  // namespace
 
 std::string_view name_of(Item::Reason reason) {
-    constexpr auto names =
-        std::to_array<std::string_view>({"", "unchanged", "temporary", "lease", "exists",
-                                         "conflict", "changed", "inside_source", "name_too_long"});
-    static_assert(names.size() == static_cast<std::size_t>(Item::Reason::name_too_long) + 1);
+    constexpr auto names = std::to_array<std::string_view>(
+        {"", "unchanged", "temporary", "lock", "lease", "expired", "exists", "conflict", "changed",
+         "inside_source", "name_too_long", "only_copy"});
+    static_assert(names.size() == static_cast<std::size_t>(Item::Reason::only_copy) + 1);
     return names.at(static_cast<std::size_t>(reason));
 }
 
@@ -219,7 +218,7 @@ Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& re
     if (const std::optional<std::string> folder = folder_read_by(request); folder && !found) {
         const auto take = [&](Change& change) {
             if (change.before && change.before->index <= planning.index &&
-                !is_temporary_change(change)) {
+                !is_left_alone(request, change)) {
                 found = std::move(change);
             }
             return !found;
@@ -235,19 +234,20 @@ Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& re
 
 Problem too_many_changes(const Request& request, std::string_view sentence) {
     const auto* const undo = std::get_if<Undo>(&request.action);
+    std::string words =
+        std::visit([](const auto& action) { return command_words(action); }, request.action);
+    words.insert(words.find(' '), request.restores_ttls ? "" : " --no-restore-ttls");
     const bool has_other_options =
         request.names ||
         std::visit([&](const auto& action) { return lacks_flags(action, request); },
                    request.action);
-    return {
-        server::Reason::too_many_changes,
-        std::string(sentence) +
-            (has_other_options
-                 ? " Send them in parts, with \"names\". Without your other options, this"
-                 : " This") +
-            " command makes them in steps: cairn " +
-            std::visit([](const auto& action) { return command_words(action); }, request.action) +
-            (undo != nullptr && request.skips_conflicts ? " --skip-conflicts" : "")};
+    return {server::Reason::too_many_changes,
+            std::string(sentence) +
+                (has_other_options
+                     ? " Send them in parts, with \"names\". Without your other options, this"
+                     : " This") +
+                " command makes them in steps: cairn " + words +
+                (undo != nullptr && request.skips_conflicts ? " --skip-conflicts" : "")};
 }
 
 }  // namespace cairn::plan

@@ -43,9 +43,6 @@ Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& re
                                                                const Planning& planning,
                                                                const Names& names, Index until);
 
-// Whether it only creates, renews or ends a temporary value, such as a lock.
-bool is_temporary_change(const Change& change);
-
 // The problem for a plan beyond a limit, which `sentence` names. It adds the command that carries
 // the request out in steps.
 Problem too_many_changes(const Request& request, std::string_view sentence);

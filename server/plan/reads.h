@@ -47,6 +47,7 @@ struct ChangesPage {
     std::vector<Change> changes;  // newest first
     std::string next = {};        // empty on the last page
     std::size_t hidden = 0;       // the changes of a single entry that the caller can't read
+    bool lacks_moves = false;     // that entry is from before the history recorded moves
 };
 
 class Reads {

@@ -18,15 +18,23 @@ class RevertPlanner {
  private:
     Procedure<std::optional<Problem>> plan_value();
     Procedure<std::optional<Problem>> plan_folder();
-    // Only a deletion would take the tied values with it.
-    static bool needs_lease_check(const Item& item) {
-        return item.now && !item.wanted && !restore_omission(item.name, item.now, item.wanted);
+    // Returns whether nobody has written the name since. Only its expiry can have moved then.
+    static bool is_untouched(const Item& item) {
+        return item.now && item.wanted && item.now->index == item.wanted->index &&
+               (item.now->expire_ns == 0) == (item.wanted->expire_ns == 0);
     }
-    void add_item(Item item);
+    std::optional<Omission> omission_of(const Item& item) const {
+        return restore_omission(page_.request(), item.name, item.now, item.wanted);
+    }
+    bool needs_lease_check(const Item& item) const {
+        return item.now && !is_same(item.now, item.wanted) && !omission_of(item);
+    }
+    Procedure<std::optional<Problem>> add_item(Item item);
 
     const Revert& revert_;
     Planning& planning_;
     PageBuilder& page_;
+    LeaseLookup leases_{planning_.reads};
     bool has_values_ = false;
 };
 
@@ -66,6 +74,10 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_value() {
     if (!page_.request().selects(name) || (!item.now && !item.wanted)) {
         co_return std::nullopt;
     }
+    if (is_untouched(item)) {
+        page_.count_unchanged();
+        co_return std::nullopt;
+    }
     if (needs_lease_check(item)) {
         const std::vector<std::string_view> names{name};
         const Result<Names> leases = co_await find_leases(planning_.reads, names);
@@ -74,8 +86,7 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_value() {
         }
         item.now->is_lease = !leases->empty();
     }
-    add_item(std::move(item));
-    co_return std::nullopt;
+    co_return co_await add_item(std::move(item));
 }
 
 Procedure<std::optional<Problem>> RevertPlanner::plan_folder() {
@@ -98,26 +109,47 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_folder() {
         if (!page_.request().selects(item.name)) {
             continue;
         }
+        if (is_untouched(item)) {
+            page_.count_unchanged();
+            continue;
+        }
         if (needs_lease_check(item)) {
             if (std::optional<Problem> problem = co_await mark_lease(leases, item.name, item.now)) {
                 co_return problem;
             }
         }
-        add_item(std::move(item));
+        if (std::optional<Problem> problem = co_await add_item(std::move(item))) {
+            co_return problem;
+        }
     }
 }
 
-void RevertPlanner::add_item(Item item) {
-    const bool is_unchanged = has_same_content(item.now, item.wanted);
-    if (is_unchanged && item.now->index == item.wanted->index) {
-        page_.count_unchanged();
-    } else if (is_unchanged) {
+Procedure<std::optional<Problem>> RevertPlanner::add_item(Item item) {
+    std::optional<Omission> omission = omission_of(item);
+    if (!omission && is_same(item.now, item.wanted)) {
         page_.add_unchanged(std::move(item));
-    } else if (const auto omission = restore_omission(item.name, item.now, item.wanted)) {
+        co_return std::nullopt;
+    }
+    if (!omission && has_expired(item.wanted, planning_.now_ns)) {
+        if (item.now) {
+            item.wanted.reset();
+        } else {
+            omission = expired_omission;
+        }
+    }
+    if (!omission && item.wanted && item.wanted->lease) {
+        const Result<bool> has_ended = co_await leases_.has_ended(*item.wanted);
+        if (!has_ended) {
+            co_return has_ended.error();
+        }
+        omission = *has_ended ? std::optional(ended_lease_omission) : std::nullopt;
+    }
+    if (omission) {
         page_.add_omitted(std::move(item), *omission);
     } else {
         page_.add(std::move(item));
     }
+    co_return std::nullopt;
 }
 
 }  // namespace

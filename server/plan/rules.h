@@ -1,7 +1,5 @@
-// Which values a plan leaves alone. Internal to the planner. Pure functions for any thread.
-//
-// The store doesn't mark locks. An undo and a revert leave out everything that could be one, and a
-// copy everything that looks like one.
+// Which values a plan leaves alone, and which it takes for equal. Internal to the planner. Pure
+// functions for any thread.
 #pragma once
 
 #include <cstdint>
@@ -13,20 +11,33 @@
 namespace cairn::plan {
 
 struct Omission {
-    Item::Reason reason = Item::Reason::temporary;
+    Item::Reason reason = Item::Reason::none;
     std::string_view detail;  // as in an Item
 };
 
-// Whether both are missing, or have the same bytes and lease, and both or neither have a TTL.
-bool has_same_content(const std::optional<Value>& a, const std::optional<Value>& b);
+constexpr Omission expired_omission{Item::Reason::expired, "would have expired by now"};
+constexpr Omission ended_lease_omission{Item::Reason::lease, "was tied to a lease that has ended"};
+
 // Whether they expire at about the same time, or never.
 bool has_same_expiry(const Value& a, const Value& b);
+// Whether they have the same bytes, lease and expiry.
+bool has_same_content(const Value& a, const Value& b);
+// Whether both are missing, or have the same content and type.
+bool is_same(const std::optional<Value>& a, const std::optional<Value>& b);
 
+inline bool has_expired(const std::optional<Value>& value, std::int64_t now_ns) {
+    return value && value->expire_ns != 0 && value->expire_ns <= now_ns;
+}
+
+// Returns why a plan neither writes, deletes nor copies the name that has this value.
+std::optional<Omission> omission_of(const Request& request, std::string_view name,
+                                    const std::optional<Value>& value);
 // Returns why the name, which has `now`, can't get its earlier value `then` again.
-std::optional<Omission> restore_omission(std::string_view name, const std::optional<Value>& now,
+std::optional<Omission> restore_omission(const Request& request, std::string_view name,
+                                         const std::optional<Value>& now,
                                          const std::optional<Value>& then);
-// Returns why the name can be neither a source nor a target.
-std::optional<Omission> copy_omission(std::string_view name, const std::optional<Value>& value,
-                                      std::int64_t now_ns);
+
+// Whether it only creates, renews or ends a value that the request leaves alone.
+bool is_left_alone(const Request& request, const Change& change);
 
 }  // namespace cairn::plan

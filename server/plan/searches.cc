@@ -138,6 +138,19 @@ Procedure<Result<Names>> find_leases(Reads& reads, SortedNames names) {
     co_return found;
 }
 
+Procedure<Result<bool>> LeaseLookup::has_ended(const Value& then) {
+    if (then.lease && *then.lease != name_) {
+        const Result<std::optional<Value>> lease =
+            co_await reads_.get(std::string(*then.lease), std::nullopt);
+        if (!lease && lease.error().code() != server::Code::forbidden) {
+            co_return lease.error();
+        }
+        name_ = *then.lease;
+        create_index_ = lease && lease->has_value() ? (*lease)->create_index : 0;
+    }
+    co_return then.lease && (create_index_ == 0 || create_index_ > then.index);
+}
+
 Procedure<Result<std::size_t>> read_changes(Reads& reads, ChangesQuery query, ChangeSink sink) {
     for (bool has_more = query.since < query.until; has_more;) {
         Result<ChangesPage> page = co_await reads.changes(query);
@@ -146,6 +159,9 @@ Procedure<Result<std::size_t>> read_changes(Reads& reads, ChangesQuery query, Ch
         }
         if (page->hidden != 0) {
             co_return page->hidden;
+        }
+        for (Change& change : page->changes) {
+            change.may_be_move = page->lacks_moves;
         }
         has_more = std::ranges::all_of(page->changes, std::ref(sink)) && !page->next.empty();
         query.after = std::move(page->next);

@@ -58,6 +58,20 @@ Procedure<std::optional<Problem>> mark_lease(ValueCursor& leases, std::string_vi
 // Returns those of the names that other values are tied to now.
 Procedure<Result<Names>> find_leases(Reads& reads, SortedNames names);
 
+// Finds out whether earlier values can be tied to their leases again.
+class LeaseLookup {
+ public:
+    explicit LeaseLookup(Reads& reads) : reads_(reads) {}
+
+    // Returns whether `then` has a lease that is gone, was created again, or can't be read.
+    Procedure<Result<bool>> has_ended(const Value& then);
+
+ private:
+    Reads& reads_;
+    std::string name_;        // of the lease that was read last
+    Index create_index_ = 0;  // 0: it is gone
+};
+
 // Takes a change, and returns whether to go on.
 using ChangeSink = std::function<bool(Change&)>;
 

@@ -19,6 +19,11 @@ bool is_refused_silently(const server::List& list, const server::Caller& caller)
            !caller.allows(fsm::NameUse::of_prefix(fsm::Access::read, list.prefix));
 }
 
+// Nor must a look at a lease, without which the planner skips its values.
+bool is_refused_silently(const server::Get& get, const server::Caller& caller) {
+    return !get.at && !caller.allows({fsm::Access::read, get.name});
+}
+
 bool is_refused_silently(const auto& /*call*/, const server::Caller& /*caller*/) {
     return false;
 }
@@ -68,7 +73,7 @@ server::Task ServiceReads::make_call(Call& call, std::optional<server::ResultOf<
     if (std::optional<Problem> problem = check_limits()) {
         result.emplace(std::move(*problem));
     } else if (is_refused_silently(call, context_.caller)) {
-        result.emplace(Problem{Reason::not_permitted, "Your token doesn't allow that list."});
+        result.emplace(Problem{Reason::not_permitted, "Your token doesn't allow that read."});
     } else {
         result.emplace(co_await service_.call(context_, std::move(call)));
         // Only a denial has the line that the request needs in the audit log.
@@ -97,9 +102,14 @@ std::optional<Problem> ServiceReads::charge(std::size_t more_bytes) {
 
 Value ServiceReads::value_of(const fsm::Value& value) const {
     const std::int64_t offset_ns = context_.receipt.served->utc_offset_ns;
-    return {value.bytes, value.index,
-            value.deadline_ns == 0 ? 0 : fsm::utc_of(value.deadline_ns, offset_ns), value.lease,
-            value.create_index()};
+    return {value.bytes,
+            value.index,
+            value.deadline_ns == 0 ? 0 : fsm::utc_of(value.deadline_ns, offset_ns),
+            value.lease,
+            value.create_index(),
+            false,
+            value.is_lock(),
+            value.marks.type()};
 }
 
 Procedure<Result<ValuesPage>> ServiceReads::list(ValuesQuery query) {
@@ -155,11 +165,13 @@ Procedure<Result<ChangesPage>> ServiceReads::changes(ChangesQuery query) {
     if (!found) {
         co_return found.error();
     }
-    ChangesPage page{{}, found->next ? found->next->format() : "", found->hidden};
+    ChangesPage page{
+        {}, found->next ? found->next->format() : "", found->hidden, found->lacks_moves};
     for (fsm::Event& event : found->changes) {
         Change& change =
             page.changes.emplace_back(Change{std::move(event.name), event.at_index, event.time_ns,
                                              event.attribution, event.expired});
+        change.moved_to = event.attribution.move().to;
         if (const fsm::Value* const ended = event.ended()) {
             change.before = value_of(*ended);
         }

@@ -1,4 +1,4 @@
-// Plans an undo. The history has all that it needs, except which names are leases.
+// Plans an undo. The history has all that it needs, except leases and renewals.
 #include <algorithm>
 #include <map>
 #include <utility>
@@ -6,15 +6,38 @@
 
 #include "server/plan/actions.h"
 #include "server/plan/searches.h"
+#include "server/plan/undone_moves.h"
 
 namespace cairn::plan {
 namespace {
 
 using server::Reason;
 
-bool has_same_bytes(const std::optional<Value>& one, const std::optional<Value>& other) {
-    return one && other && *one->bytes == *other->bytes;
-}
+// What becomes of a name.
+struct Fate {
+    enum class Kind : std::uint8_t { change, unchanged, omitted, conflict };
+    Kind kind = Kind::change;
+    Omission cause = {};
+};
+
+struct Target {
+    // At first, `now` is the value right after the last of the undone writes.
+    std::optional<Value> now;
+    std::optional<Value> then;
+    Index first_index = 0;  // these two are of the undone writes
+    Index last_index = 0;
+    Index later_index = 0;           // of the newest change after them; 0: none
+    bool is_gone = false;            // that change has deleted it
+    bool has_lost_lock = false;      // a later lock with this name has ended
+    std::optional<Change> conflict;  // the newest
+    bool has_write_between = false;  // one that isn't undone, between two that are
+    bool was_changed = true;         // by the undone writes, all together
+    bool has_ended_lease = false;    // `then` has one
+    // A name that isn't selected, or isn't on the page, is here for the sake of one that is.
+    bool is_selected = true;
+    bool is_on_page = false;
+    Fate fate;
+};
 
 class UndoPlanner {
  public:
@@ -24,43 +47,40 @@ class UndoPlanner {
     Procedure<std::optional<Problem>> run();
 
  private:
-    struct Target {
-        // At first, `now` is the value right after the last of the undone writes.
-        std::optional<Value> now;
-        std::optional<Value> then;
-        Index first_index = 0;  // these two are of the undone writes
-        Index last_index = 0;
-        Index later_index = 0;           // of the newest change after them; 0: none
-        bool is_gone = false;            // that change has deleted it
-        bool has_lost_lock = false;      // a later lock with this name has ended
-        std::optional<Change> conflict;  // the newest
-        bool was_changed = true;         // by the undone writes, all together
-        bool is_on_page = false;
-        // The undone writes have moved `then` of the source to `now` of its holder, in any number
-        // of renames. A name has at most one of each.
-        const std::string* source = nullptr;
-        Target* holder = nullptr;
-        std::optional<Item::Reason> source_reason;  // why its source is left out
-        // An undone rename has moved a value here that was written by a write that isn't undone,
-        // between two that are.
-        bool holds_other_write = false;
-    };
+    using Step = Procedure<std::optional<Problem>>;
 
-    Procedure<std::optional<Problem>> read_range(IndexRange range);
+    Step read_targets();
+    Step read_ranges(ChangeSink sink);
+    Step read_range(IndexRange range, ChangeSink sink);
     void add_undone(Change& change);
-    static void follow_value(const Change& change, bool is_newest, Target& target, Target* deleted);
     // Returns whether there are names beyond the page.
     bool keep_page();
+    Step find_other_changes();
     void add_other(Change& change);
-    Procedure<std::optional<Problem>> read_conflicting_values();
-    Procedure<std::optional<Problem>> find_renewals();
-    Procedure<std::optional<Problem>> mark_leases();
-    void add_item(const std::string& name, const Target& target);
-    void mark_moved_values();
-    std::optional<Item::Reason> reason_to_leave(std::string_view name, const Target& target) const;
+    Step read_conflicting_values();
+    Step find_renewals();
+    Step mark_leases();
 
-    bool is_restored(const Target& target) const;
-    std::optional<Omission> omission_of(std::string_view name, const Target& target) const;
+    Fate own_fate(std::string_view name, const Target& target) const;
+    // Returns what it means for the other names of its moves, if they can't be taken back.
+    std::optional<Fate> fate_of_group(std::string_view name, const Target& target) const;
+    void decide();
+    void add_item(const std::string& name, const Target& target);
+    // Returns whether the undo takes the value from `holder` back to `origin`.
+    bool moves_back(const UndoneMoves::Member* holder, const UndoneMoves::Member* origin) const;
+
+    // The value that the name gets.
+    std::optional<Value> wanted(const Target& target) const {
+        return has_expired(target.then, planning_.now_ns) ? std::nullopt : target.then;
+    }
+    bool is_restored(const Target& target) const { return is_same(target.now, wanted(target)); }
+    bool is_written(const Fate& fate) const {
+        return fate.kind == Fate::Kind::change ||
+               (fate.kind == Fate::Kind::conflict && !page_.request().skips_conflicts);
+    }
+    std::optional<Omission> omission_of(std::string_view name, const Target& target) const {
+        return restore_omission(page_.request(), name, target.now, target.then);
+    }
     template <class Predicate>
     std::vector<std::string_view> names_if(const Predicate& predicate) const;
     bool fits_memory() const { return planning_.held_bytes <= planning_.held_bytes_max; }
@@ -71,40 +91,23 @@ class UndoPlanner {
     PageBuilder& page_;
     using Targets = std::map<std::string, Target, std::less<>>;
     Targets targets_;
-    // The deletion that add_undone() got last, if that was its last change. A rename writes each
-    // target right before it deletes the source.
-    Target* deleted_ = nullptr;
+    UndoneMoves moves_;
+    UnrecordedMoves unrecorded_;
 };
 
 Procedure<std::optional<Problem>> UndoPlanner::run() {
-    std::optional<Problem> problem;
-    for (auto range = undo_.ranges.rbegin(); range != undo_.ranges.rend() && !problem; ++range) {
-        problem = co_await read_range(*range);
-    }
-    const bool has_more = keep_page();
-    // The conditions of a write wouldn't do: they miss a name that was created and deleted again.
-    const std::vector<std::string_view> names = names_if(
-        [this](std::string_view name, const Target& target) { return !omission_of(name, target); });
-    if (!problem) {
-        problem = co_await find_changes(planning_.reads, names, undo_.ranges.front().last,
-                                        planning_.index, [this](Change& change) {
-                                            add_other(change);
-                                            return true;
-                                        });
-    }
-    if (!problem) {
-        problem = co_await read_conflicting_values();
-    }
-    if (!problem && undo_.restores_ttls) {
-        problem = co_await find_renewals();
-    }
-    if (!problem) {
-        problem = co_await mark_leases();
+    std::optional<Problem> problem = co_await read_targets();
+    const bool has_more = !problem && keep_page();
+    for (const auto step : {&UndoPlanner::find_other_changes, &UndoPlanner::read_conflicting_values,
+                            &UndoPlanner::find_renewals, &UndoPlanner::mark_leases}) {
+        if (!problem) {
+            problem = co_await (this->*step)();
+        }
     }
     if (problem) {
         co_return problem;
     }
-    mark_moved_values();
+    decide();
     for (const auto& [name, target] : targets_) {
         if (target.is_on_page && page_.begin(name)) {
             add_item(name, target);
@@ -116,8 +119,47 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
     co_return std::nullopt;
 }
 
+// With Request::names, only the first pass can tell which other names matter.
+UndoPlanner::Step UndoPlanner::read_targets() {
+    std::optional<Problem> problem = co_await read_ranges([this](Change& change) {
+        planning_.held_bytes += change.may_be_move ? unrecorded_.add(change) : moves_.add(change);
+        if (page_.request().selects(change.name)) {
+            add_undone(change);
+        }
+        return fits_memory();
+    });
+    moves_.finish();
+    if (problem || !page_.request().names) {
+        co_return problem;
+    }
+    Names selected = *page_.request().names;
+    moves_.add_groups(selected);
+    Names needed = selected;
+    unrecorded_.add_sources(needed);
+    if (needed.size() != page_.request().names->size()) {
+        problem = co_await read_ranges([&](Change& change) {
+            if (!page_.request().selects(change.name) && needed.contains(change.name)) {
+                add_undone(change);
+            }
+            return fits_memory();
+        });
+    }
+    for (auto& [name, target] : targets_) {
+        target.is_selected = selected.contains(name);
+    }
+    co_return problem;
+}
+
+UndoPlanner::Step UndoPlanner::read_ranges(ChangeSink sink) {
+    std::optional<Problem> problem;
+    for (auto range = undo_.ranges.rbegin(); range != undo_.ranges.rend() && !problem; ++range) {
+        problem = co_await read_range(*range, sink);
+    }
+    co_return problem;
+}
+
 // It reads one entry at a time, because only then does a node report the hidden changes.
-Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
+UndoPlanner::Step UndoPlanner::read_range(IndexRange range, ChangeSink sink) {
     if (range.last > planning_.index) {
         // If the index is also ahead of the cluster, the command line gets the node's own error.
         const Result<std::size_t> read =
@@ -130,8 +172,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
     bool has_changes = false;
     const auto take = [&](Change& change) {
         has_changes = true;
-        add_undone(change);
-        return fits_memory();
+        return sink(change);
     };
     for (Index index = range.last; index >= range.first && range.last <= planning_.index; --index) {
         const Result<std::size_t> hidden =
@@ -162,97 +203,70 @@ Procedure<std::optional<Problem>> UndoPlanner::read_range(IndexRange range) {
 
 // Changes come newest first, and a name can have several in one entry.
 void UndoPlanner::add_undone(Change& change) {
-    Target* const deleted = std::exchange(deleted_, nullptr);
-    if (!page_.request().selects(change.name)) {
-        return;
-    }
     const auto [entry, is_newest] = targets_.try_emplace(std::move(change.name));
     Target& target = entry->second;
     target.first_index = change.index;
-    if (!change.is_expiry) {
-        deleted_ = change.after ? nullptr : &target;
-        follow_value(change, is_newest, target, deleted);
-    }
     if (is_newest) {
-        constexpr std::size_t overhead_bytes = 400;
+        constexpr std::size_t overhead_bytes = 480;
         planning_.held_bytes += overhead_bytes + entry->first.size() + content_bytes(change.after);
         target.now = std::move(change.after);
         target.last_index = change.index;
-        if (target.now) {
-            target.now->create_index = 0;  // only a creation by the undone writes counts
-        }
-    }
-    if (target.now && !change.before) {
-        target.now->create_index = change.index;
     }
     // An expiry isn't part of the write: the write saw the value as already deleted.
     if (is_newest || !change.is_expiry) {
-        const bool has_expired = undo_.restores_ttls && change.before &&
-                                 change.before->expire_ns != 0 &&
-                                 change.before->expire_ns <= planning_.now_ns;
         planning_.held_bytes -= content_bytes(target.then);
-        target.then = has_expired ? std::nullopt : std::move(change.before);
+        target.then = std::move(change.before);
         planning_.held_bytes += content_bytes(target.then);
     }
 }
 
-// Follows the value that the change has written one step back: to the same name or to the source of
-// a rename. Otherwise an undone write has made the value, and no name should keep it.
-void UndoPlanner::follow_value(const Change& change, bool is_newest, Target& target,
-                               Target* deleted) {
-    Target* const holder = is_newest ? &target : std::exchange(target.holder, nullptr);
-    if (holder == nullptr) {
-        return;
-    }
-    if (!is_newest && !(target.then && change.after && target.then->index == change.after->index)) {
-        holder->holds_other_write = holder != &target && target.then;
-    } else if (has_same_bytes(change.before, change.after)) {
-        target.holder = holder;
-    } else if (deleted != nullptr && deleted->first_index == change.index &&
-               has_same_bytes(deleted->then, change.after)) {
-        deleted->holder = holder;
-    }
-}
-
-// The sources of the page's names stay too, because their fate decides that of their holders.
+// It also keeps the names whose fate decides that of a name on the page.
 bool UndoPlanner::keep_page() {
-    for (auto& [name, target] : targets_) {
-        Target* const holder = std::exchange(target.holder, nullptr);
-        if (holder != nullptr && holder != &target && target.then) {
-            holder->source = &name;
-        }
-    }
-    Names sources;
+    Names kept;
     auto next = targets_.upper_bound(page_.request().after);
-    for (std::size_t count = 0; next != targets_.end() && count < page_.request().items_max;
-         ++count, ++next) {
-        next->second.is_on_page = true;
-        const std::string* source = next->second.source;
-        while (source != nullptr && sources.insert(*source).second) {
-            source = targets_.at(*source).source;
+    for (; next != targets_.end(); ++next) {
+        if (next->second.is_selected && kept.size() == page_.request().items_max) {
+            break;
+        }
+        if (next->second.is_selected) {
+            next->second.is_on_page = true;
+            kept.insert(kept.end(), next->first);
         }
     }
     const bool has_more = next != targets_.end();
+    moves_.add_groups(kept);
+    unrecorded_.add_sources(kept);
+    moves_.add_groups(kept);
     std::erase_if(targets_, [&](const Targets::value_type& entry) {
         const auto& [name, target] = entry;
-        const bool is_erased = !target.is_on_page && !sources.contains(name);
+        const bool is_erased = !kept.contains(name);
         planning_.held_bytes -=
             is_erased ? content_bytes(target.now) + content_bytes(target.then) : 0;
         return is_erased;
     });
     for (auto& [name, target] : targets_) {
-        target.was_changed = !is_restored(target);
-        if (target.source != nullptr) {
-            targets_.at(*target.source).holder = &target;
-        }
+        target.was_changed = !is_same(target.now, target.then);
     }
     return has_more;
 }
 
+// The conditions of a write wouldn't do: they miss a name that was created and deleted again. Locks
+// change often, so it follows one only if it has replaced a value that can return after it.
+UndoPlanner::Step UndoPlanner::find_other_changes() {
+    const std::vector<std::string_view> names = names_if([this](std::string_view name,
+                                                                const Target& target) {
+        return !plan::omission_of(page_.request(), name, target.then ? target.then : target.now);
+    });
+    co_return co_await find_changes(planning_.reads, names, undo_.ranges.front().last,
+                                    planning_.index, [this](Change& change) {
+                                        add_other(change);
+                                        return true;
+                                    });
+}
+
 void UndoPlanner::add_other(Change& change) {
     const auto range = std::ranges::lower_bound(undo_.ranges, change.index, {}, &IndexRange::last);
-    const bool is_later = range == undo_.ranges.end();
-    if (!is_later && range->first <= change.index) {
+    if (range != undo_.ranges.end() && range->first <= change.index) {
         return;
     }
     Target& target = targets_.find(change.name)->second;
@@ -260,21 +274,23 @@ void UndoPlanner::add_other(Change& change) {
         target.later_index = change.index;
         target.is_gone = !change.after;
     }
+    target.has_write_between = target.has_write_between || (change.index > target.first_index &&
+                                                            change.index < target.last_index);
     // A lock that has come and gone since leaves the name as the write left it.
-    if (!target.now && is_later && is_temporary_change(change) &&
+    if (!target.now && change.index > target.last_index && is_left_alone(page_.request(), change) &&
         (target.has_lost_lock || !change.after)) {
         target.has_lost_lock = true;
-    } else if (change.is_expiry && is_later) {
+    } else if (change.is_expiry && change.index > target.last_index) {
         target.now.reset();  // the cause is a TTL from an undone write, or from a conflict
     } else if (change.index > target.first_index && !target.conflict) {
-        planning_.held_bytes += change.name.size() + change.attribution.comment_bytes();
+        planning_.held_bytes += change.name.size() + change.attribution.detail_bytes();
         target.conflict = Change{std::move(change.name), change.index, change.time_ns,
                                  std::move(change.attribution), change.is_expiry};
     }
 }
 
 // The present content decides whether a changed value is already back.
-Procedure<std::optional<Problem>> UndoPlanner::read_conflicting_values() {
+UndoPlanner::Step UndoPlanner::read_conflicting_values() {
     std::map<Index, std::vector<std::string_view>> names_by_entry;
     for (auto& [name, target] : targets_) {
         if (target.conflict && target.later_index != 0) {
@@ -313,7 +329,7 @@ Procedure<std::optional<Problem>> UndoPlanner::read_conflicting_values() {
 }
 
 // Somebody may rely on a value that they have renewed, and the history doesn't show that.
-Procedure<std::optional<Problem>> UndoPlanner::find_renewals() {
+UndoPlanner::Step UndoPlanner::find_renewals() {
     for (auto& [name, target] : targets_) {
         if (!target.now || target.now->expire_ns == 0 || target.conflict ||
             omission_of(name, target)) {
@@ -331,91 +347,134 @@ Procedure<std::optional<Problem>> UndoPlanner::find_renewals() {
     co_return std::nullopt;
 }
 
-Procedure<std::optional<Problem>> UndoPlanner::mark_leases() {
-    const std::vector<std::string_view> deleted =
-        names_if([this](std::string_view name, const Target& target) {
-            return target.now && !target.then && !target.conflict && !omission_of(name, target);
+UndoPlanner::Step UndoPlanner::mark_leases() {
+    const auto is_changed = [this](std::string_view name, const Target& target) {
+        return own_fate(name, target).kind == Fate::Kind::change;
+    };
+    const std::vector<std::string_view> existing =
+        names_if([&](std::string_view name, const Target& each) {
+            return each.now && is_changed(name, each);
         });
-    const Result<Names> leases = co_await find_leases(planning_.reads, deleted);
+    const Result<Names> leases = co_await find_leases(planning_.reads, existing);
     if (!leases) {
         co_return leases.error();
     }
     for (const std::string& name : *leases) {
         targets_.at(name).now->is_lease = true;
     }
+    LeaseLookup lookup(planning_.reads);
+    for (auto& [name, target] : targets_) {
+        if (target.then && target.then->lease && wanted(target) && is_changed(name, target)) {
+            const Result<bool> has_ended = co_await lookup.has_ended(*target.then);
+            if (!has_ended) {
+                co_return has_ended.error();
+            }
+            target.has_ended_lease = *has_ended;
+        }
+    }
     co_return std::nullopt;
 }
 
-void UndoPlanner::add_item(const std::string& name, const Target& target) {
-    Item item{name, target.now, target.then};
-    const bool is_renewed = target.conflict && target.conflict->index == 0;
+// ---- decisions
+
+Fate UndoPlanner::own_fate(std::string_view name, const Target& target) const {
+    using enum Fate::Kind;
+    if (const std::optional<Omission> omission = omission_of(name, target)) {
+        return {omitted, *omission};
+    }
     if (is_restored(target)) {
-        page_.add_unchanged(std::move(item));
-    } else if (is_renewed) {
-        page_.add_conflict(std::move(item), Item::Reason::changed, "has got another TTL since");
-    } else if (target.conflict) {
-        item.changed_by = target.conflict;
+        return target.then && !target.now ? Fate{omitted, expired_omission} : Fate{unchanged};
+    }
+    if (target.conflict && target.conflict->index == 0) {
+        return {conflict, {Item::Reason::changed, "has got another TTL since"}};
+    }
+    if (target.conflict) {
         // A write that stored the same content again has nothing to take back here.
-        if (target.was_changed) {
-            page_.add_conflict(std::move(item), Item::Reason::changed, "has changed since");
-        } else {
-            page_.add_omitted(std::move(item), {Item::Reason::conflict, "has changed since"});
-        }
-    } else if (const auto omission = omission_of(name, target)) {
-        page_.add_omitted(std::move(item), *omission);
-    } else if (target.holds_other_write) {
-        page_.add_conflict(std::move(item), Item::Reason::changed,
-                           "was moved here after a write that isn't undone");
-    } else if (target.source_reason) {
-        page_.add_omitted(std::move(item),
-                          {*target.source_reason, "was moved here from a name that is left out"});
-    } else {
-        page_.add(std::move(item));
+        return target.was_changed ? Fate{conflict, {Item::Reason::changed, "has changed since"}}
+                                  : Fate{omitted, {Item::Reason::conflict, "has changed since"}};
     }
+    return target.has_ended_lease ? Fate{omitted, ended_lease_omission} : Fate();
 }
 
-// Unless its source comes back, a moved value must stay where it is, or neither name would have it.
-void UndoPlanner::mark_moved_values() {
-    for (const auto& [name, source] : targets_) {
-        const std::optional<Item::Reason> reason =
-            source.holder != nullptr ? reason_to_leave(name, source) : std::nullopt;
-        for (Target* holder = source.holder;
-             reason && holder != nullptr && !holder->source_reason && !is_restored(*holder);
-             holder = holder->holder) {
-            holder->source_reason = reason;
-        }
+std::optional<Fate> UndoPlanner::fate_of_group(std::string_view name, const Target& target) const {
+    const bool is_source = moves_.find(name)->is_source;
+    const Fate& fate = target.fate;
+    if (fate.kind == Fate::Kind::unchanged || fate.cause.reason == Item::Reason::expired) {
+        // The name is back, but an undone move may have taken the other write's value along.
+        return is_source && target.has_write_between
+                   ? std::optional(
+                         Fate{Fate::Kind::conflict,
+                              {Item::Reason::changed, "was moved after a write that isn't undone"}})
+                   : std::nullopt;
     }
-}
-
-// A conflict that isn't skipped is no reason, because the undo then writes nothing.
-std::optional<Item::Reason> UndoPlanner::reason_to_leave(std::string_view name,
-                                                         const Target& target) const {
-    if (is_restored(target)) {
+    if (is_written(fate) || (!is_source && !target.was_changed)) {
         return std::nullopt;
     }
-    const std::optional<Omission> omission = omission_of(name, target);
-    if (omission && !target.conflict) {
-        return omission->reason;
-    }
-    const bool is_skipped = page_.request().skips_conflicts
-                                ? target.conflict || target.holds_other_write
-                                : target.conflict && !target.was_changed;
-    return is_skipped ? std::optional(Item::Reason::conflict) : std::nullopt;
+    return Fate{Fate::Kind::omitted,
+                {fate.kind == Fate::Kind::conflict ? Item::Reason::conflict : fate.cause.reason,
+                 "was moved to or from a name that is left out"}};
 }
 
-bool UndoPlanner::is_restored(const Target& target) const {
-    return has_same_content(target.now, target.then) &&
-           (!undo_.restores_ttls || !target.now || has_same_expiry(*target.now, *target.then));
+void UndoPlanner::decide() {
+    std::map<std::size_t, Fate> groups;
+    for (auto& [name, target] : targets_) {
+        target.fate = own_fate(name, target);
+        if (const UndoneMoves::Member* const member = moves_.find(name)) {
+            if (const std::optional<Fate> fate = fate_of_group(name, target)) {
+                groups.emplace(member->group, *fate);
+            }
+        }
+    }
+    for (auto& [name, target] : targets_) {
+        const UndoneMoves::Member* const member = moves_.find(name);
+        if (member != nullptr && target.fate.kind == Fate::Kind::change) {
+            target.fate = groups.try_emplace(member->group).first->second;
+        }
+        const bool returns = target.is_selected && is_written(target.fate);
+        if (is_restored(target) ? target.has_write_between : !returns) {
+            unrecorded_.leave(name);
+        }
+    }
 }
 
-std::optional<Omission> UndoPlanner::omission_of(std::string_view name,
-                                                 const Target& target) const {
-    const std::optional<Omission> omission = restore_omission(name, target.now, target.then);
-    if (!omission || !undo_.restores_ttls) {
-        return omission;
+bool UndoPlanner::moves_back(const UndoneMoves::Member* holder,
+                             const UndoneMoves::Member* origin) const {
+    if (holder == nullptr || origin == nullptr) {
+        return false;
     }
-    const std::optional<Omission> of_now = copy_omission(name, target.now, planning_.now_ns);
-    return of_now || !copy_omission(name, target.then, planning_.now_ns) ? of_now : omission;
+    const Target& from = targets_.find(holder->name)->second;
+    const Target& to = targets_.find(origin->name)->second;
+    return from.fate.kind == Fate::Kind::change && to.fate.kind == Fate::Kind::change && from.now &&
+           wanted(to);
+}
+
+void UndoPlanner::add_item(const std::string& name, const Target& target) {
+    const auto& [kind, cause] = target.fate;
+    Item item{name, target.now, kind == Fate::Kind::omitted ? target.then : wanted(target)};
+    const bool is_changed_since =
+        cause.reason == Item::Reason::changed || cause.reason == Item::Reason::conflict;
+    if (is_changed_since && target.conflict && target.conflict->index != 0) {
+        item.changed_by = target.conflict;
+    }
+    if (kind == Fate::Kind::unchanged) {
+        page_.add_unchanged(std::move(item));
+    } else if (kind == Fate::Kind::omitted) {
+        page_.add_omitted(std::move(item), cause);
+    } else if (kind == Fate::Kind::conflict) {
+        page_.add_conflict(std::move(item), cause.reason, cause.detail);
+    } else if (const std::string_view loser = unrecorded_.find_loser(name, !item.wanted);
+               item.now && !loser.empty()) {
+        item.kind = Item::Kind::conflict;
+        item.reason = Item::Reason::only_copy;
+        item.detail = "may have the only copy of " + server::shown(loser) + ", which is left out";
+        page_.add(std::move(item));
+    } else {
+        if (const UndoneMoves::Member* const member = moves_.find(name)) {
+            item.moved_from = moves_back(member->holder, member) ? member->holder->name : "";
+            item.moved_to = moves_back(member, member->origin) ? member->origin->name : "";
+        }
+        page_.add(std::move(item));
+    }
 }
 
 template <class Predicate>

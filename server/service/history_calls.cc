@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "fsm/command.h"
+#include "server/service/value_calls.h"
 
 namespace cairn::server {
 namespace {
@@ -52,6 +53,11 @@ Result<ListChanges::Answer> result_of(const FindChanges& call, ListChanges::Answ
         answer.hidden += is_hidden && !event.expired ? 1 : 0;
         return is_hidden;
     });
+    for (fsm::Event& event : answer.changes) {
+        hide_unreadable_move(context.caller, event.attribution);
+    }
+    answer.lacks_moves = is_one_entry(call.query) && !answer.changes.empty() &&
+                         !answer.changes.front().records_moves;
     if (answer.changes.empty() && !answer.next && !call.query.after) {
         answer.hidden = 0;  // the entry is none of the caller's business
     }

@@ -66,6 +66,8 @@ AuditedOperation audited(const v1::TransactionOperation& operation) {
             return {"touch", name};
         case v1::TransactionOperation::kDeletePrefix:
             return {"delete_prefix", name};
+        case v1::TransactionOperation::kMove:
+            return {"move", name};
         case v1::TransactionOperation::OPERATION_NOT_SET:
             break;
     }
@@ -75,8 +77,8 @@ AuditedOperation audited(const v1::TransactionOperation& operation) {
 std::vector<std::string_view> put_names(const v1::Transaction& transaction) {
     std::vector<std::string_view> names;
     for (const v1::TransactionOperation& operation : transaction.operations()) {
-        if (operation.has_put()) {
-            names.emplace_back(fsm::any_name(operation.put()));
+        if (operation.has_put() || operation.has_move()) {
+            names.push_back(fsm::operation_name(operation));
         }
     }
     return names;
@@ -122,6 +124,26 @@ Claim claim_of(const ListVersions& list) {
     return read_claim(list.name, false);
 }
 
+Result<ListVersions::Answer> result_of(const ListVersions& /*list*/, ListVersions::Answer& answer,
+                                       const Context& context) {
+    for (fsm::PastValue& version : answer) {
+        hide_unreadable_move(context.caller, version.notes.attribution);
+    }
+    return std::move(answer);
+}
+
+void hide_unreadable_move(const Caller& caller, fsm::Attribution& attribution) {
+    const auto if_readable = [&caller](std::string_view name) {
+        return !name.empty() && caller.allows({fsm::Access::read, name}) ? name
+                                                                         : std::string_view();
+    };
+    const fsm::Move move = attribution.move();
+    const fsm::Move readable{if_readable(move.from), if_readable(move.to)};
+    if (readable.from != move.from || readable.to != move.to) {
+        attribution = attribution.with(readable);
+    }
+}
+
 Claim claim_of(const GetUsage& usage) {
     return read_claim(usage.prefix, true);
 }
@@ -142,6 +164,7 @@ void move_put(Put& put, v1::TransactionOperation::Put& operation) {
     operation.set_create(put.create);
     operation.set_keep_expiry(put.keep_expiry);
     fsm::set_any_lease(put.lease, operation);
+    fsm::set_wanted_marks(put.marks, operation);
     if (put.ttl_ns) {
         set_ttl(*put.ttl_ns, *operation.mutable_ttl());
     }
@@ -176,9 +199,11 @@ Result<Write> query_of(Put& put, const Terms& terms) {
     }
     return encode_write(put.guard, [&](std::string& out, const auto& idempotency) {
         if (put.prev_index) {
-            fsm::encode_update(put.name, put.value, put.ttl_ns, *put.prev_index, out, idempotency);
+            fsm::encode_update(put.name, put.value, put.ttl_ns, *put.prev_index, out, idempotency,
+                               put.marks);
         } else {
-            fsm::encode_set(put.name, put.value, put.ttl_ns, put.create, out, idempotency);
+            fsm::encode_set(put.name, put.value, put.ttl_ns, put.create, out, idempotency,
+                            put.marks);
         }
     });
 }
@@ -302,6 +327,7 @@ Result<Write> query_of(Transact& call, const Terms& terms) {
         }
         add_key_for_wait(call.guard);
         call.transaction.clear_omits_prev_values();  // a create has none
+        call.transaction.clear_spares_leases();
     }
     return encode_write(call.transaction, call.guard, terms, call.operations_max);
 }
@@ -316,6 +342,9 @@ Claim claim_of(const Transact& call) {
     }
     for (const v1::TransactionOperation& operation : call.transaction.operations()) {
         claim.operations.push_back(audited(operation));
+        if (operation.has_move()) {
+            claim.operations.push_back({"delete", fsm::any_from(operation.move())});
+        }
     }
     claim.name = main_name_of(claim);
     return claim;

@@ -24,6 +24,11 @@ Claim claim_of(const List& list);
 
 Result<ListVersions> query_of(ListVersions& list, const Terms& terms);
 Claim claim_of(const ListVersions& list);
+Result<ListVersions::Answer> result_of(const ListVersions& list, ListVersions::Answer& answer,
+                                       const Context& context);
+
+// Removes the names of a move that the caller may not read.
+void hide_unreadable_move(const Caller& caller, fsm::Attribution& attribution);
 
 Claim claim_of(const GetUsage& usage);
 
@@ -57,6 +62,7 @@ struct Put {
     bool create = false;                   // the value must not exist
     std::string lease;                     // empty: none
     bool keep_expiry = false;
+    fsm::WantedMarks marks = {};
     Guard guard;
 };
 

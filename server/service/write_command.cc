@@ -43,6 +43,9 @@ Problem operation_problem(const TransactionFailure& failure, const WriteSubject&
                 "With " + name + ", the request deletes more than " +
                     std::to_string(fsm::deleted_together_max) +
                     " values, including those that end with their lease; delete fewer at once."};
+        case TransactionFailure::IS_LEASE:
+            return {Reason::condition_failed,
+                    "Other values are tied to the lease " + name + ", and would end with it."};
         default:
             break;
     }
@@ -152,6 +155,9 @@ Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guar
     });
     if (write) {
         write->only_reads = fsm::only_reads(transaction);
+        if (fsm::has_moves(transaction)) {
+            write->needed_version = fsm::moves_version;
+        }
     }
     return write;
 }

@@ -142,6 +142,7 @@ struct ListChanges {
         std::optional<fsm::Cursor> next;         // there may be more
         std::optional<fsm::TimedCursor> oldest;  // the page ends because the history does
         std::size_t hidden = 0;                  // set by the service, see history_calls.h
+        bool lacks_moves = false;  // likewise: it lists one entry, from before fsm::moves_version
     };
 };
 

@@ -72,6 +72,9 @@ Json describe_put(const v1::TransactionOperation::Put& put, bool with_values) {
     if (put.keep_expiry()) {
         json["keep_expiry"] = true;
     }
+    if (!put.moved_from().empty()) {
+        describe_text("moved_from", put.moved_from(), json);
+    }
     return json;
 }
 
@@ -265,6 +268,10 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
         for (const auto& operation : command.transaction().transaction().operations()) {
             if (operation.has_put()) {
                 json["puts"].push_back(describe_put(operation.put(), with_values));
+            } else if (operation.has_move()) {
+                Json& move = json["moves"].emplace_back(Json::object());
+                describe_text("from", fsm::any_from(operation.move()), move);
+                describe_text("to", fsm::any_to(operation.move()), move);
             }
         }
     } else if (command.has_etcd()) {

@@ -335,6 +335,12 @@ void Dump::show_values(const fsm::StateMachine& state) {
         if (stored.lease()) {
             describe_text("lease", *stored.lease(), json);
         }
+        if (stored.value().is_lock()) {
+            json["lock"] = true;
+        }
+        if (stored.marks().type() != fsm::ValueType::unknown) {
+            json["type"] = name_of(stored.marks().type());
+        }
         if (!state.is_overdue(stored)) {
             show_counted(json);
         }

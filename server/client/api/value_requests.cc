@@ -127,6 +127,7 @@ HttpQuestion PutValue::http() const {
     add_if_given("ttl", ttl, request.target);
     add_if_given("keep_expiry", keep_expiry ? "true" : "", request.target);
     add_if_given("lock", is_setting ? "false" : "", request.target);
+    add_if_given("type", std::string(fsm::name_of(type)), request.target);
     if (wait.count() != 0) {
         add_duration("wait", wait, request.target);
     }
@@ -227,7 +228,9 @@ bool VersionList::read(const Json& json) {
 }
 
 HttpQuestion ListVersions::http() const {
-    return {.target = name_target("/v1/history/", name)};
+    std::string target = name_target("/v1/history/", name);
+    add_if_given("after", before_index == 0 ? "" : std::to_string(before_index), target);
+    return {.target = target};
 }
 
 bool ChangePage::read(const Json& json) {
@@ -235,6 +238,7 @@ bool ChangePage::read(const Json& json) {
     next = string_of(json, "next");
     oldest = member_of(json, "oldest");
     hidden = number_of(json, "hidden");
+    lacks_moves = member_of(json, "moves_unknown") == true;
     return changes.is_array();
 }
 

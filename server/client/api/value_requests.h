@@ -85,6 +85,7 @@ struct PutValue {
     std::chrono::milliseconds wait{0};  // for the name, with `create`
     std::string comment = {};
     bool is_setting = false;  // it is no lock, even with `create` and a TTL
+    fsm::ValueType type = fsm::ValueType::unknown;
 
     server::HttpQuestion http() const;
 };
@@ -195,6 +196,7 @@ struct ListVersions {
     using Result = VersionList;
     static constexpr Repeat repeat = Repeat::harmless;
     std::string name;
+    std::uint64_t before_index = 0;  // only earlier versions; 0: all
 
     server::HttpQuestion http() const;
 };
@@ -204,6 +206,7 @@ struct ChangePage {
     std::string next;          // empty on the last page
     Json oldest;               // null unless the page ends where the history begins
     std::uint64_t hidden = 0;  // changes of a single entry that the token can't read
+    bool lacks_moves = false;  // that entry is from before the history recorded moves
 
     bool read(const Json& json);
 };

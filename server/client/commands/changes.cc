@@ -26,28 +26,39 @@ struct ChangeLogOptions {
     bool json = false;
 };
 
+// What is special about a change, as a printable phrase. It may be empty.
+std::string note_of(const Json& change) {
+    const Json& value =
+        string_of(change, "type") == "deleted" ? member_of(change, "prev_value") : change;
+    const std::string lease = name_of(value, "lease");
+    if (member_of(change, "expiry_changed") == true) {
+        return value.contains("expire") ? " (gets an expiry)" : " (loses its expiry)";
+    }
+    if (!lease.empty()) {
+        return " (with lease " + server::in_quotes(lease) + ")";
+    }
+    if (!value.contains("expire") || member_of(change, "expired") == true) {
+        return "";
+    }
+    return member_of(value, "lock") == true ? " (a lock)" : " (with an expiry)";
+}
+
 std::string change_lines(const Json& change, bool with_diff) {
     const std::string type = string_of(change, "type");
     const bool is_deleted = type == "deleted";
     const Json& before = member_of(change, "prev_value");
-    const Json& value = is_deleted ? before : change;
     const bool is_expired = member_of(change, "expired") == true;
-    const std::string lease = name_of(value, "lease");
-    return fmt::format(
-        "{} {}{}\n{}",
-        is_expired          ? "expire"
-        : is_deleted        ? "delete"
-        : type == "created" ? "create"
-                            : "update",
-        server::printable(name_of(change)),
-        member_of(change, "expiry_changed") == true
-            ? (value.contains("expire") ? " (gets an expiry)" : " (loses its expiry)")
-        : !lease.empty()                          ? " (with lease " + server::in_quotes(lease) + ")"
-        : value.contains("expire") && !is_expired ? " (with an expiry)"
-                                                  : "",
-        with_diff ? value_diff(name_of(change), value_bytes(before).value_or(""),
-                               is_deleted ? "" : value_bytes(change).value_or(""))
-                  : "");
+    const std::string move = move_text(change);
+    return fmt::format("{} {}{}{}\n{}",
+                       is_expired          ? "expire"
+                       : is_deleted        ? "delete"
+                       : type == "created" ? "create"
+                                           : "update",
+                       server::printable(name_of(change)), note_of(change),
+                       move.empty() ? "" : " (" + move + ")",
+                       with_diff ? value_diff(name_of(change), value_bytes(before).value_or(""),
+                                              is_deleted ? "" : value_bytes(change).value_or(""))
+                                 : "");
 }
 
 // Prints the changes of each index together, although pages can end between them.
@@ -106,10 +117,7 @@ class ChangesCommand final : public RequestCommand<ListChanges> {
         add_prefix(app, request_.prefix, "Show only names that start with this");
         add_moment(app, "--since", request_.since, "Show only changes after this moment");
         add_moment(app, "--until", request_.until, "Show only changes up to this moment");
-        const auto parse_author = [](const std::string& text) -> server::Expected<std::string> {
-            return text.empty() ? server::parse_error("the name is empty") : any_text(text);
-        };
-        add_option(app, "--by", "TOKEN_NAME", request_.by, parse_author,
+        add_option(app, "--by", "TOKEN_NAME", request_.by, parse_token_name,
                    "Show only changes that were made with a token of this name");
         app.add_flag("--diff", shown_.with_diff, "Also show the changed lines of the values");
         add_option(app, "--limit", "N", shown_.limit, parse_count,

@@ -31,6 +31,7 @@ class CopyCommand final : public ClusterCommand {
                    "its name")
             .required();
         app.add_flag("--overwrite", copy_.overwrites, "Also replace targets with other content");
+        add_restore_ttls(app, restores_ttls_);
         add_plan_flags(app, options_);
     }
 
@@ -49,7 +50,7 @@ class CopyCommand final : public ClusterCommand {
         } else if (copy.to.ends_with('/')) {
             copy.to += copy.from.substr(copy.from.rfind('/') + 1);
         }
-        return run_plan({copy}, options_, session);
+        return run_plan({.action = copy, .restores_ttls = restores_ttls_}, options_, session);
     }
 
     bool is_value(Session& session) const {
@@ -62,6 +63,7 @@ class CopyCommand final : public ClusterCommand {
     }
 
     plan::Copy copy_;  // as the user has written it
+    bool restores_ttls_ = true;
     PlanOptions options_;
 };
 

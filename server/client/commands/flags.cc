@@ -236,4 +236,14 @@ void add_validate(CLI::App& app, bool& validates) {
         "Write nothing if JSON, YAML, TOML or a flag has broken syntax\n[default only warn]");
 }
 
+server::Expected<std::string> parse_token_name(const std::string& text) {
+    return text.empty() ? server::parse_error("the name is empty") : any_text(text);
+}
+
+void add_restore_ttls(CLI::App& app, bool& restores_ttls) {
+    app.add_flag("--restore-ttls,!--no-restore-ttls", restores_ttls,
+                 "Include values with a TTL or a lease, or leave them alone, as for a\nfolder with "
+                 "heartbeats [default include]");
+}
+
 }  // namespace cairn::client

@@ -31,13 +31,15 @@ inline constexpr const char* moment_help =
     "that means so long ago (10m).\n\n";
 
 inline constexpr const char* plan_help =
-    "It prints the changes, then writes without asking. Locks, leases and other temporary\n"
-    "values are left out.\n\n";
+    "It prints the changes, then writes without asking. Locks and leases are left out.\n\n";
 
 template <class Value>
 using FlagParser = std::function<server::Expected<Value>(const std::string&)>;
 
 FlagParser<std::chrono::milliseconds> duration_up_to(std::chrono::milliseconds longest);
+server::Expected<std::string> parse_token_name(const std::string& text);
+// For the commands that run a plan.
+void add_restore_ttls(CLI::App& app, bool& restores_ttls);
 // An index, which requests carry as text.
 FlagParser<std::string> index_from(std::uint64_t lowest);
 server::Expected<std::string> parse_ttl(const std::string& text);

@@ -32,6 +32,7 @@ class RevertCommand final : public ClusterCommand {
         app.add_flag("--all", reverts_all_, "Revert all values instead of a folder")
             ->excludes("PREFIX");
         add_moment(app, "--to", moment_, "Moment to go back to").required();
+        add_restore_ttls(app, restores_ttls_);
         add_plan_flags(app, options_);
     }
 
@@ -48,7 +49,7 @@ class RevertCommand final : public ClusterCommand {
         if (revert.prefix != name_) {
             choose_value_or_folder(revert, session);
         }
-        return run_plan({revert}, options_, session);
+        return run_plan({.action = revert, .restores_ttls = restores_ttls_}, options_, session);
     }
 
     // Only an index is sure to mean the same moment in each request.
@@ -94,6 +95,7 @@ class RevertCommand final : public ClusterCommand {
     std::string name_;
     bool reverts_all_ = false;
     std::string moment_;
+    bool restores_ttls_ = true;
     PlanOptions options_;
 };
 

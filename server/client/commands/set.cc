@@ -52,6 +52,7 @@ class SetCommand final : public ClusterCommand {
             file_ = std::exchange(value_, {});
         }
         request_.bytes = value_;
+        request_.is_setting = request_.create && !request_.ttl.empty();
     }
 
     std::optional<CurlRequest> curl_request() const override {

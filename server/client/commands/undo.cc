@@ -50,13 +50,14 @@ class UndoCommand final : public ClusterCommand {
             "Index of the write, as cairn changes shows it. Several, or ranges\nsuch as 11-14, are "
             "taken back together");
         app.add_flag("--last", is_last_,
-                     "Take back the newest write. With a folder or a name instead of\nINDEX, the "
-                     "newest one there");
+                     "Take back the newest write, with tokens your own. With a folder or\na name "
+                     "instead of INDEX, the newest one there");
+        add_option(app, "--by", "TOKEN_NAME", author_, parse_token_name,
+                   "Take back the newest write of this token instead")
+            .needs("--last");
         app.add_flag("--skip-conflicts", skips_conflicts_,
                      "Leave out the names that have changed since, and take back the rest");
-        app.add_flag("--restore-ttls", restores_ttls_,
-                     "Also take back values with a TTL, unless they look like locks;\nfor a copy "
-                     "or a rename");
+        add_restore_ttls(app, restores_ttls_);
         add_plan_flags(app, options_);
     }
 
@@ -86,7 +87,7 @@ class UndoCommand final : public ClusterCommand {
 
     int run(Session& session) override {
         if (is_last_) {
-            const Json change = find_last_write(operands_.front(), session);
+            const Json change = find_last_write(operands_.front(), author_, session);
             if (!session.json) {
                 print_or_throw("undo " + change_heading(change) + "\n");
             }
@@ -97,15 +98,17 @@ class UndoCommand final : public ClusterCommand {
             }
             ranges_ = {{number_of(change, "index"), number_of(change, "index")}};
         }
-        return run_plan(
-            {.action = plan::Undo{ranges_, restores_ttls_}, .skips_conflicts = skips_conflicts_},
-            options_, session);
+        return run_plan({.action = plan::Undo{ranges_},
+                         .skips_conflicts = skips_conflicts_,
+                         .restores_ttls = restores_ttls_},
+                        options_, session);
     }
 
     std::vector<std::string> operands_;
     bool is_last_ = false;
     bool skips_conflicts_ = false;
-    bool restores_ttls_ = false;
+    bool restores_ttls_ = true;
+    std::string author_;  // empty: the caller
     std::vector<IndexRange> ranges_;
     PlanOptions options_;
 };

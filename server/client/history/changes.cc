@@ -49,4 +49,13 @@ std::string change_heading(const Json& change) {
     return change_heading(write_of(change));
 }
 
+std::string move_text(const Json& change) {
+    const std::string from = name_of(change, "moved_from");
+    const std::string to = name_of(change, "moved_to");
+    if (from.empty()) {
+        return to.empty() ? "" : "moved to " + server::in_quotes(to);
+    }
+    return "moved from " + server::in_quotes(from);
+}
+
 }  // namespace cairn::client

@@ -22,4 +22,7 @@ void for_each_change_page(ListChanges request, Session& session,
 std::string change_heading(const plan::Change& change);
 std::string change_heading(const Json& change);
 
+// 'moved from "a"' for a change or a version, or empty. It is printable.
+std::string move_text(const Json& change);
+
 }  // namespace cairn::client

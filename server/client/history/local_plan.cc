@@ -5,7 +5,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 
 #include "server/client/api/value_requests.h"
 #include "server/client/history/plan_json.h"
@@ -110,7 +109,8 @@ plan::Result<plan::ChangesPage> BlockingReads::read_changes(const plan::ChangesQ
     if (!page->next.empty() && page->next == query.after) {
         throw foreign_answer(page.asked);
     }
-    plan::ChangesPage found{.next = page->next, .hidden = page->hidden};
+    plan::ChangesPage found{
+        .next = page->next, .hidden = page->hidden, .lacks_moves = page->lacks_moves};
     for (const Json& entry : page->changes) {
         const plan::Change& change = found.changes.emplace_back(change_of(entry));
         if (!query.keys_only &&
@@ -149,14 +149,10 @@ plan::Procedure<> keep_result(plan::Procedure<plan::Result<plan::Summary>> plann
 plan::Result<plan::Summary> make_local_plan(const plan::Request& request, const plan::Sink& sink,
                                             Session& session) {
     BlockingReads reads(session);
-    plan::Planning planning{
-        .reads = reads, .index = present_index(session), .held_bytes_max = held_bytes_max()};
-    // Only these look at the time that values have left.
-    const auto* const undo = std::get_if<plan::Undo>(&request.action);
-    if (std::holds_alternative<plan::Copy>(request.action) ||
-        (undo != nullptr && undo->restores_ttls)) {
-        planning.now_ns = WriteLimits(session.endpoints).clock().utc_ns();
-    }
+    plan::Planning planning{.reads = reads,
+                            .index = present_index(session),
+                            .now_ns = WriteLimits(session.endpoints).clock().utc_ns(),
+                            .held_bytes_max = held_bytes_max()};
     plan::Result<plan::Summary> result;
     server::Procedures([] {}).spawn(keep_result(plan::make_plan(request, planning, sink), result));
     if (!result) {

@@ -6,6 +6,7 @@
 
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
+#include "server/client/api/value_requests.h"
 
 namespace cairn::client {
 namespace {
@@ -13,8 +14,8 @@ namespace {
 // Reason::none for a reason of a newer version.
 plan::Item::Reason item_reason_of(const Json& entry) {
     using enum plan::Item::Reason;
-    for (const auto reason :
-         {unchanged, temporary, lease, exists, conflict, changed, inside_source, name_too_long}) {
+    for (const auto reason : {unchanged, temporary, lock, lease, expired, exists, conflict, changed,
+                              inside_source, name_too_long, only_copy}) {
         if (plan::name_of(reason) == string_of(entry, "reason")) {
             return reason;
         }
@@ -27,7 +28,9 @@ plan::Item item_of(const Json& entry, plan::Item::Kind kind, bool is_rename) {
                     .kind = kind,
                     .reason = item_reason_of(entry),
                     .detail = string_of(entry, "detail"),
-                    .source = name_of(entry, "source")};
+                    .source = name_of(entry, "source"),
+                    .moved_from = name_of(entry, "moved_from"),
+                    .moved_to = name_of(entry, "moved_to")};
     item.is_rename = is_rename && !item.source.empty();
     if (entry.contains("prev_value")) {
         item.now = plan_value_of(entry["prev_value"]);
@@ -61,7 +64,9 @@ plan::Value plan_value_of(const Json& value) {
             .expire_ns = server::parse_rfc3339(string_of(value, "expire")).value_or(0),
             .lease = fsm::Bytes::or_null(name_of(value, "lease")),
             .create_index = number_of(value, "create_index"),
-            .is_lease = value.contains("tied")};
+            .is_lease = value.contains("tied"),
+            .is_lock = member_of(value, "lock") == true,
+            .type = value_type_of(value)};
 }
 
 plan::Change write_of(const Json& change) {
@@ -76,6 +81,7 @@ plan::Change write_of(const Json& change) {
 
 plan::Change change_of(const Json& change) {
     plan::Change found = write_of(change);
+    found.moved_to = name_of(change, "moved_to");
     const std::string type = string_of(change, "type");
     if (type != "created") {
         found.before = plan_value_of(member_of(change, "prev_value"));

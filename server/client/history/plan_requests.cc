@@ -16,9 +16,6 @@ const char* add_action(const plan::Undo& undo, Json& body) {
         body["indexes"].push_back(first == last ? Json(first)
                                                 : Json(fmt::format("{}-{}", first, last)));
     }
-    if (undo.restores_ttls) {
-        body["restore_ttls"] = true;
-    }
     return "/v1/undo";
 }
 
@@ -47,6 +44,9 @@ const char* add_action(const plan::Copy& copy, Json& body) {
 server::HttpQuestion plan_question(const plan::Request& request, Json body) {
     if (request.skips_conflicts) {
         body["skip_conflicts"] = true;
+    }
+    if (!request.restores_ttls) {
+        body["restore_ttls"] = false;
     }
     const char* const route = std::visit(
         [&body](const auto& action) { return add_action(action, body); }, request.action);

@@ -236,7 +236,9 @@ int PlanRun::report_conflicts() const {
                 : "nothing was changed");
         return exit_condition;
     }
-    if (totals_.change_count() > 0) {
+    if (totals_.only_copy_count > 0) {
+        complain("writes from before cluster version 26 don't record moves");
+    } else if (totals_.change_count() > 0) {
         complain("to take back only the other names, add --skip-conflicts");
     }
     complain("nothing was changed; to take back the later changes too, see " + revert_advice());

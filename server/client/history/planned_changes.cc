@@ -16,8 +16,8 @@
 namespace cairn::client {
 namespace {
 
-// The name, the partner's name and the value follow this header in the spool. Only this process
-// reads it.
+// The name, the partner's name, the source of the move, the lease and the value follow this header
+// in the spool. Only this process reads it.
 struct SpooledWriteHeader {
     std::uint64_t index;
     std::int64_t growth_bytes;
@@ -27,6 +27,9 @@ struct SpooledWriteHeader {
     std::size_t partner_name_bytes;  // 0: there is no partner
     std::uint64_t partner_index;
     std::int64_t partner_growth_bytes;  // 0: it is only checked
+    std::size_t moved_from_bytes;
+    std::size_t lease_bytes;
+    std::uint64_t type;
 };
 
 std::optional<std::string_view> bytes_if_any(const std::optional<plan::Value>& value) {
@@ -68,11 +71,12 @@ void print_spool(const importing::Spool& text) {
 
 void PlannedChanges::add(const plan::Item& item) {
     using Why = plan::Item::Reason;
-    if (item.reason != Why::temporary && item.reason != Why::lease) {
+    if (!item.is_left_alone()) {
         totals_.first_name = totals_.first_name.empty() ? item.name : totals_.first_name;
         totals_.last_name = item.name;
     }
     totals_.existing_count += item.reason == Why::exists ? 1 : 0;
+    totals_.only_copy_count += item.reason == Why::only_copy ? 1 : 0;
     if (item.kind == plan::Item::Kind::conflict) {
         add_conflict(item);
     } else if (item.change_count() > 0) {
@@ -85,31 +89,32 @@ void PlannedChanges::add(const plan::Item& item) {
 void PlannedChanges::add_change(const plan::Item& item) {
     const auto& now = item.now;
     const auto& wanted = item.wanted;
-    const std::int64_t source_growth_bytes = item.is_rename ? -quota_bytes(item.source, wanted) : 0;
+    const std::int64_t expire_ns = wanted ? wanted->expire_ns : 0;
     if (item.kind == plan::Item::Kind::change) {
-        const std::int64_t expire_ns = wanted ? wanted->expire_ns : 0;
         const char* const note = expire_ns != 0                         ? " (with an expiry)"
                                  : now && wanted && now->expire_ns != 0 ? " (loses its expiry)"
                                                                         : "";
         show({item.name, bytes_if_any(now), bytes_if_any(wanted), note}, item.source);
-        BatchOperation write{
-            .name = item.name,
-            .value = bytes_if_any(wanted),
-            .index = now ? now->index : 0,
-            .growth_bytes = quota_bytes(item.name, wanted) - quota_bytes(item.name, now)};
-        if (!item.source.empty()) {
-            write.partner = {item.source, wanted->index, item.is_rename, source_growth_bytes};
-        }
-        keep(write, expire_ns);
-    } else {  // the target of a rename has the content already
-        keep({.name = item.source,
-              .index = wanted->index,
-              .growth_bytes = source_growth_bytes,
-              .partner = BatchOperation::Partner{item.name, now->index}},
-             0);
     }
     if (item.is_rename) {
         show({.rest = item.source, .before = bytes_if_any(wanted), .hides_content = true}, "");
+    }
+    BatchOperation write{
+        .name = item.name,
+        .value = bytes_if_any(wanted),
+        .index = now ? now->index : 0,
+        .growth_bytes = quota_bytes(item.name, wanted) - quota_bytes(item.name, now),
+        .lease = wanted ? wanted->lease.or_empty() : "",
+        .type = wanted ? wanted->type : fsm::ValueType::unknown,
+        .moved_from = item.is_rename ? item.source : item.moved_from};
+    if (!item.source.empty()) {
+        write.partner = {item.source, wanted->index, item.is_rename,
+                         item.is_rename ? -quota_bytes(item.source, wanted) : 0};
+    }
+    if (item.moved_from.empty() && item.moved_to.empty()) {
+        offsets_.push_back(spool(write, expire_ns));
+    } else {
+        moved_[item.name] = {spool(write, expire_ns), item.moved_from, item.moved_to};
     }
 }
 
@@ -170,9 +175,10 @@ void PlannedChanges::clear() {
     conflict_messages_.clear();
     writes_ = {};
     offsets_.clear();
+    moved_.clear();
 }
 
-void PlannedChanges::keep(const BatchOperation& operation, std::int64_t expire_ns) {
+std::uint64_t PlannedChanges::spool(const BatchOperation& operation, std::int64_t expire_ns) {
     const BatchOperation::Partner partner = operation.partner.value_or(BatchOperation::Partner());
     const SpooledWriteHeader head{
         .index = operation.index.value_or(0),
@@ -182,12 +188,36 @@ void PlannedChanges::keep(const BatchOperation& operation, std::int64_t expire_n
         .value_bytes = operation.value ? operation.value->size() : std::string::npos,
         .partner_name_bytes = partner.name.size(),
         .partner_index = partner.index,
-        .partner_growth_bytes = partner.growth_bytes};
-    offsets_.push_back(writes_.size_bytes());
+        .partner_growth_bytes = partner.growth_bytes,
+        .moved_from_bytes = operation.moved_from.size(),
+        .lease_bytes = operation.lease.size(),
+        .type = static_cast<std::uint64_t>(operation.type)};
+    const std::uint64_t offset = writes_.size_bytes();
     writes_.append({reinterpret_cast<const char*>(&head), sizeof head});
     writes_.append(operation.name);
     writes_.append(partner.name);
+    writes_.append(operation.moved_from);
+    writes_.append(operation.lease);
     writes_.append(operation.value.value_or(""));
+    return offset;
+}
+
+// Each name has at most one link in each direction, so the links form chains and rings.
+void PlannedChanges::join_moves() {
+    joins_next_.resize(offsets_.size());
+    while (!moved_.empty()) {
+        for (std::vector<std::string> names{moved_.begin()->first}; !names.empty();) {
+            auto next = moved_.extract(names.back());
+            names.pop_back();
+            if (!next.empty()) {
+                offsets_.push_back(next.mapped().offset);
+                joins_next_.push_back(true);
+                names.push_back(std::move(next.mapped().from));
+                names.push_back(std::move(next.mapped().to));
+            }
+        }
+        joins_next_.back() = false;
+    }
 }
 
 BatchOperation PlannedChanges::operation_at(std::size_t position, bool has_checks) {
@@ -195,7 +225,9 @@ BatchOperation PlannedChanges::operation_at(std::size_t position, bool has_check
     SpooledWriteHeader head{};
     writes_.read(offset, reinterpret_cast<char*>(&head), sizeof head);
     const bool has_value = head.value_bytes != std::string::npos;
-    const std::size_t names_bytes = head.name_bytes + head.partner_name_bytes;
+    const std::size_t moved_from_at = head.name_bytes + head.partner_name_bytes;
+    const std::size_t lease_at = moved_from_at + head.moved_from_bytes;
+    const std::size_t names_bytes = lease_at + head.lease_bytes;
     record_.resize(names_bytes + (has_value ? head.value_bytes : 0));
     writes_.read(offset + sizeof head, record_.data(), record_.size());
     BatchOperation operation{
@@ -203,7 +235,11 @@ BatchOperation PlannedChanges::operation_at(std::size_t position, bool has_check
         .value =
             has_value ? std::optional(std::string_view(record_).substr(names_bytes)) : std::nullopt,
         .index = head.index,
-        .growth_bytes = head.growth_bytes};
+        .growth_bytes = head.growth_bytes,
+        .lease = std::string_view(record_).substr(lease_at, head.lease_bytes),
+        .type = static_cast<fsm::ValueType>(head.type),
+        .moved_from = std::string_view(record_).substr(moved_from_at, head.moved_from_bytes),
+        .joins_next = joins_next_[position]};
     if (const bool is_deleted = head.partner_growth_bytes != 0;
         head.partner_name_bytes != 0 && (is_deleted || has_checks)) {
         operation.partner = {record_.substr(head.name_bytes, head.partner_name_bytes),
@@ -220,6 +256,7 @@ BatchOperation PlannedChanges::operation_at(std::size_t position, bool has_check
 }
 
 BatchSource PlannedChanges::operations(bool has_checks) {
+    join_moves();
     return {offsets_.size(), [this, has_checks](std::size_t position) {
                 return operation_at(position, has_checks);
             }};

@@ -2,11 +2,12 @@
 // process has made the plan.
 //
 // For the main thread; blocks. The values wait in a temporary file, so a change takes 24 bytes of
-// memory. Throws Failure and RequestFailure.
+// memory, unless an undo moves it back. Throws Failure and RequestFailure.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -30,7 +31,8 @@ class PlannedChanges {
         ChangeCounts changes;
         Untouched untouched;
         std::size_t conflict_count = 0;
-        std::size_t existing_count = 0;  // targets that only --overwrite would replace
+        std::size_t existing_count = 0;   // targets that only --overwrite would replace
+        std::size_t only_copy_count = 0;  // conflicts that can't be skipped
         // The first and the last name that isn't a lock or a lease.
         std::string first_name;
         std::string last_name;
@@ -63,7 +65,9 @@ class PlannedChanges {
     void add_left_out(const plan::Item& item);
     void add_conflict(const plan::Item& item);
     void show(FileChange change, std::string_view source);
-    void keep(const BatchOperation& operation, std::int64_t expire_ns);
+    // Returns its offset.
+    std::uint64_t spool(const BatchOperation& operation, std::int64_t expire_ns);
+    void join_moves();
     BatchOperation operation_at(std::size_t position, bool has_checks);
 
     Session& session_;
@@ -73,8 +77,16 @@ class PlannedChanges {
     std::vector<std::string> conflict_messages_;
     importing::Spool writes_;
     std::vector<std::uint64_t> offsets_;  // in `writes_`
-    std::string record_;                  // the names and the value of the last operation_at()
-    std::optional<NodeClock> clock_;      // read for the first value with a TTL
+    std::vector<bool> joins_next_;        // for each of them
+    // The writes that are linked by moves, until join_moves() adds them to `offsets_`.
+    struct Moved {
+        std::uint64_t offset = 0;
+        std::string from;
+        std::string to;
+    };
+    std::map<std::string, Moved> moved_;
+    std::string record_;              // the names and the value of the last operation_at()
+    std::optional<NodeClock> clock_;  // read for the first value with a TTL
 };
 
 }  // namespace cairn::client

@@ -48,6 +48,10 @@ void append_marks(const BatchOperation& operation, std::string& json) {
     if (operation.type != fsm::ValueType::unknown) {
         json += fmt::format(R"(,"type":"{}")", fsm::name_of(operation.type));
     }
+    if (!operation.moved_from.empty()) {
+        json += ',';
+        server::append_bytes_member("moved_from", operation.moved_from, json);
+    }
 }
 
 void append_batch_operation(const BatchOperation& operation, std::string& json) {
@@ -82,19 +86,26 @@ void append_batch_operation(const BatchOperation& operation, std::string& json) 
 
 BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t first) const {
     Batch batch;
-    for (std::size_t operations = 0; first + batch.count < source.count; ++batch.count) {
+    std::size_t whole_count = 0;  // up to the last operation that doesn't join the next
+    std::size_t whole_bytes = 0;
+    for (std::size_t operations = 0; first + batch.count < source.count;) {
         const BatchOperation operation = source.at(first + batch.count);
-        const std::size_t size_before = batch.operations.size();
-        batch.operations += batch.count == 0 ? "" : ",";
+        batch.operations += batch.count++ == 0 ? "" : ",";
         append_batch_operation(operation, batch.operations);
         operations += operation.partner ? 2U : 1U;
-        if (batch.count > 0 &&
+        if (whole_count > 0 &&
             (operations > operations_max_ || batch.operations.size() > bytes_max_)) {
-            batch.operations.resize(size_before);
+            batch.count = whole_count;
+            batch.operations.resize(whole_bytes);
             break;
         }
         batch.deletes = batch.deletes || !operation.value ||
                         (operation.partner && operation.partner->is_deleted);
+        if (!operation.joins_next) {
+            batch.can_split = whole_count > 0;
+            whole_count = batch.count;
+            whole_bytes = batch.operations.size();
+        }
     }
     return batch;
 }
@@ -135,7 +146,7 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
             }
             mark_malformed(asked);
         }
-        const unsigned status = asked.verdict.unknown || batch.count == 1 ? 0 : asked.reply.status;
+        const unsigned status = asked.verdict.unknown || !batch.can_split ? 0 : asked.reply.status;
         if (status == 413 && problem_reason(asked.reply) != Reason::value_too_large) {
             bytes_max_ = size_bytes / 2;
         } else if (status == 409 && batch.deletes) {

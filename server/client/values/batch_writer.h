@@ -42,6 +42,8 @@ struct BatchOperation {
     std::optional<Partner> partner = {};  // always in the same transaction
     bool is_lock = false;
     fsm::ValueType type = fsm::ValueType::unknown;
+    std::string_view moved_from = {};  // the partner, or the name of a joined operation
+    bool joins_next = false;           // the next operation must be in the same transaction
 };
 
 // Operations by their position, so that they don't have to be in memory. No name occurs twice. The
@@ -89,6 +91,7 @@ class BatchWriter {
         std::size_t count = 0;
         std::string operations;  // JSON objects, separated by commas
         bool deletes = false;
+        bool can_split = false;
     };
 
     Batch batch_at(const BatchSource& source, std::size_t first) const;

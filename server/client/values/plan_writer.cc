@@ -90,11 +90,18 @@ WriteLimits& PlanWriter::limits() {
 void PlanWriter::free_space_first() {
     std::vector<std::size_t> growing;
     order_.clear();
-    for (std::size_t at = 0; at < plan_.count; ++at) {
+    std::int64_t growth_bytes = 0;  // of the joined operations from `first` on
+    for (std::size_t at = 0, first = 0; at < plan_.count; ++at) {
         const BatchOperation operation = plan_.at(at);
-        const std::int64_t growth_bytes =
+        growth_bytes +=
             operation.growth_bytes + (operation.partner ? operation.partner->growth_bytes : 0);
-        (growth_bytes < 0 || operation.leaves_lease ? order_ : growing).push_back(at);
+        if (operation.joins_next) {
+            continue;
+        }
+        const bool is_first = std::exchange(growth_bytes, 0) < 0 || operation.leaves_lease;
+        for (; first <= at; ++first) {
+            (is_first ? order_ : growing).push_back(first);
+        }
     }
     order_.insert(order_.end(), growing.begin(), growing.end());
 }

@@ -123,7 +123,8 @@ void add_cors_headers(const HttpRequest& request, const AllowedOrigins& allowed,
         response.add_header("Access-Control-Expose-Headers",
                             "ETag, Retry-After, Allow, Idempotency-Replayed, Cairn-Index, "
                             "Cairn-Node, Cairn-Leader, Cairn-Consistency, Cairn-Expire, "
-                            "Cairn-Lease, Cairn-Time, Cairn-By, Cairn-Create-Index, "
+                            "Cairn-Lease, Cairn-Lock, Cairn-Type, "
+                            "Cairn-Time, Cairn-By, Cairn-Create-Index, "
                             "Cairn-Version, Cairn-Tied, Cairn-Now, X-Request-Id, Server-Timing, "
                             "Cairn-Deleted-Index, Cairn-Comment");
     }

@@ -230,9 +230,17 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
         return invalid("\"comment\" belongs beside \"operations\", for the whole transaction.",
                        Reason::unknown_member);
     }
-    if (auto problem = check_member(name, {"value", "value_base64", "ttl", "prev_index", "create",
-                                           "lease", "lease_base64", "keep_expiry"})) {
+    if (auto problem =
+            check_member(name, {"value", "value_base64", "ttl", "prev_index", "create", "lease",
+                                "lease_base64", "keep_expiry", "lock", "type"})) {
         return problem;
+    }
+    if (name == "type") {
+        const auto type =
+            fsm::parse_value_type(member.is_string() ? member.get<std::string>() : "");
+        body.marks.type = type.value_or(fsm::ValueType::unknown);
+        return type ? std::nullopt
+                    : std::optional(invalid(R"("type" must be "string" or "other".)"));
     }
     if (name == "prev_index") {
         if (!member.is_number_unsigned()) {
@@ -243,11 +251,13 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
         body.prev_index = member.get<fsm::Index>();
         return std::nullopt;
     }
-    if (name == "create" || name == "keep_expiry") {
+    if (name == "create" || name == "keep_expiry" || name == "lock") {
         if (!member.is_boolean()) {
             return invalid('"' + name + "\" must be true or false.");
         }
-        (name == "create" ? body.create : body.keep_expiry) = member.get<bool>();
+        (name == "create" ? body.create
+         : name == "lock" ? body.marks.is_lock.emplace()
+                          : body.keep_expiry) = member.get<bool>();
         return std::nullopt;
     }
     if (name == "ttl") {
@@ -372,7 +382,7 @@ std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
 
 std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
     result = {};
-    erase_nulls(object, {"ttl", "keep_expiry", "value_base64"});
+    erase_nulls(object, {"ttl", "keep_expiry", "value_base64", "lock", "type"});
     if (object.contains("lease") || object.contains("lease_base64")) {
         result.lease = take_bytes_member(object, "lease").value_or("");
         if (!fsm::is_storable_name(result.lease)) {

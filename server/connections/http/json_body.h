@@ -57,9 +57,9 @@ std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::
 std::optional<Problem> take_comment(nlohmann::json& object, std::string& comment);
 
 // Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"? or "lease_base64"?,
-// "keep_expiry"?}, and in a whole body also "comment"?. Unknown members are errors, because a
-// mistyped one would otherwise change what the write does. `result` is new. Returns what is wrong,
-// or none.
+// "keep_expiry"?,"lock"?,"type"?}, and in a whole body also "comment"?. Unknown members are errors,
+// because a mistyped one would otherwise change what the write does. `result` is new. Returns what
+// is wrong, or none.
 std::optional<Problem> parse_put_body(std::string_view body, Put& result);
 std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result);
 

@@ -18,7 +18,8 @@ constexpr std::string_view hidden_part = "...";
 constexpr std::string_view harmless_parameters =
     " after after_index at at_index by cluster comment consistency cursor delimiter details"
     " flagConfigEtag flagConfigLastModified force heartbeat keep_expiry keys_only lease limit"
-    " min_index name names offset only prefix search_values since store timeout ttl until wait"
+    " lock min_index name names offset only prefix search_values since store timeout ttl type"
+    " until wait"
     " exclude serializable verbose ";
 
 bool is_harmless_parameter(std::string_view parameter) {

@@ -94,6 +94,12 @@ ParameterFault parse_ttl(const QueryParameter& parameter, Parameters& out) {
     return out.ttl_ns ? std::nullopt : ParameterFault(ttl_error(parameter.value));
 }
 
+ParameterFault parse_type(const QueryParameter& parameter, Parameters& out) {
+    const std::optional<fsm::ValueType> type = fsm::parse_value_type(parameter.value);
+    out.marks.type = type.value_or(fsm::ValueType::unknown);
+    return type ? std::nullopt : must_be(parameter, "string or other");
+}
+
 ParameterFault parse_consistency(const QueryParameter& parameter, Parameters& out) {
     constexpr auto& names = Parameters::consistency_names;
     const auto name = std::ranges::find(names, parameter.value);
@@ -210,6 +216,9 @@ constexpr KnownParameter known_parameters[] = {
     {"ttl", Input::ttl, parse_ttl},
     {"keep_expiry", Input::keep_expiry,
      [](const auto& given, auto& out) { return parse_flag(given, out.keep_expiry); }},
+    {"lock", Input::marks,
+     [](const auto& given, auto& out) { return parse_flag(given, out.marks.is_lock.emplace()); }},
+    {"type", Input::marks, parse_type},
     {"details", Input::details,
      [](const auto& given, auto& out) { return parse_flag(given, out.details); }},
     {"name", Input::name,
@@ -282,7 +291,8 @@ constexpr ParameterAdvice parameter_advice[] = {
      " Send it in the body."},
     {" comment ", Input::only_json | Input::idempotency_key, " Send it in the body."},
     {" value ", put_inputs, " Send it in the body."},
-    {" lease keep_expiry ", put_inputs, " Send it in the JSON body of PUT /v1/values/NAME."},
+    {" lease keep_expiry lock type ", put_inputs,
+     " Send it in the JSON body of PUT /v1/values/NAME."},
     {" create ", put_inputs, " Send the header If-None-Match: * instead."},
     {" wait ", Input::idempotency_key, " Only a PUT that creates a value can wait for its name."},
     {" prefix recursive recurse ", Input::if_match,

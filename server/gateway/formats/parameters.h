@@ -57,6 +57,7 @@ struct Input {
     static constexpr std::uint64_t only_json = 1ULL << 33;        // other media types get 415
     static constexpr std::uint64_t only_after_name = 1ULL << 34;  // after=NAME
     static constexpr std::uint64_t comment = 1ULL << 35;
+    static constexpr std::uint64_t marks = 1ULL << 36;  // lock and type
 
     static constexpr std::uint64_t json_body = body | only_json;
     static constexpr std::uint64_t read = timeout | consistency | min_index;
@@ -73,6 +74,7 @@ struct Parameters {
     ReadOptions read;
     std::optional<std::int64_t> ttl_ns;
     bool keep_expiry = false;
+    fsm::WantedMarks marks;
     bool details = false;
     bool force = false;
     std::uint64_t offset = 0;

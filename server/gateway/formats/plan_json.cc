@@ -31,10 +31,10 @@ class PlanMembers {
         object_.erase(key);
         return member;
     }
-    bool flag(const std::string& key) {
+    bool flag(const std::string& key, bool usual = false) {
         const nlohmann::json member = take(key);
         require(member.is_boolean() || member.is_null(), '"' + key + "\" must be true or false.");
-        return member == true;
+        return member.is_null() ? usual : member == true;
     }
     // A null is an error here and below: a program's unset variable must not drop a restriction.
     std::optional<std::uint64_t> number(const std::string& key) {
@@ -112,7 +112,7 @@ std::optional<plan::IndexRange> index_range_of(const nlohmann::json& member) {
 
 plan::Undo take_undo(PlanMembers& members) {
     const nlohmann::json indexes = members.take("indexes");
-    plan::Undo undo{.ranges = {}, .restores_ttls = members.flag("restore_ttls")};
+    plan::Undo undo;
     const auto add = [&undo](const nlohmann::json& member) {
         const std::optional<plan::IndexRange> range = index_range_of(member);
         undo.ranges.push_back(range.value_or(plan::IndexRange()));
@@ -154,17 +154,19 @@ plan::Copy take_copy(PlanMembers& members, bool is_rename) {
 
 // ---- results
 
-// ,"value"?,"expire"?,"lease"?
-void append_content(const plan::Value& value, std::string& out) {
+// ,"value","expire"?,"lease"?,"lock"? and the type.
+void append_content(const plan::Value& value, std::string_view type_key, std::string& out) {
     out += ',';
     append_value_member(*value.bytes, out);
     append_expire_member({.bytes = {}, .deadline_ns = value.expire_ns}, 0, out);
     append_lease_member(value.lease, out);
+    append_lock_member(value.is_lock, out);
+    append_type_member(value.type, out, type_key);
 }
 
 void append_previous(const plan::Value& value, std::string& out) {
     append_all(out, ",\"prev_value\":{\"index\":", value.index);
-    append_content(value, out);
+    append_content(value, "type", out);
     out += '}';
 }
 
@@ -189,6 +191,7 @@ void append_item(const plan::Item& item, bool with_content, std::string& out) {
         out += ',';
         append_bytes_member("source", item.source, out);
     }
+    append_move_members({item.moved_from, item.moved_to}, out);
     if (item.changed_by) {
         append_all(out, ",\"index\":", item.changed_by->index);
         append_notes({item.changed_by->time_ns, item.changed_by->attribution}, out);
@@ -197,7 +200,7 @@ void append_item(const plan::Item& item, bool with_content, std::string& out) {
         if (!item.source.empty()) {
             append_all(out, ",\"source_index\":", item.wanted->index);
         }
-        append_content(*item.wanted, out);
+        append_content(*item.wanted, "value_type", out);
     }
     if (with_content && item.now) {
         append_previous(*item.now, out);
@@ -251,6 +254,7 @@ Result<plan::PlanCall> parse_plan_json(PlanAction action, std::string_view body,
     }
     request.names = members.names();
     request.skips_conflicts = members.flag("skip_conflicts");
+    request.restores_ttls = members.flag("restore_ttls", true);
     call.planned_at = members.number("planned_at");
     // It is no flag(): with a null, a preview would be applied.
     members.require(!json.contains("dry_run") || json["dry_run"].is_boolean(),

@@ -158,17 +158,19 @@ std::string id_prefix(std::uint64_t id, StreamEncoding encoding) {
 
 std::string result_message(std::uint64_t id, const fsm::Output& output, const Receipt& receipt,
                            StreamEncoding encoding) {
-    // The AtomicValue protocol has no place for its deadline and lease.
+    // The AtomicValue protocol has no place for its deadline, lease and mark.
     const fsm::Value found = output.kind == fsm::Output::Kind::get ? *output.value : fsm::Value();
     const std::int64_t utc_offset_ns = receipt.served->utc_offset_ns;
     if (encoding == StreamEncoding::json) {
         std::string json = begin_output_json(id, receipt) + output_bytes(output, false);
         append_expire_member(found, utc_offset_ns, json);
         append_lease_member(found.lease, json);
+        append_lock_member(found.is_lock(), json);
         return std::move(json) + '}';
     }
     v1::ServerMessage message = reply_to(id, receipt);
     fsm::set_any_lease(found.lease.or_empty(), message);
+    message.set_lock(found.is_lock());
     if (found.deadline_ns != 0) {
         fsm::set_timestamp(fsm::utc_of(found.deadline_ns, utc_offset_ns),
                            *message.mutable_expire());

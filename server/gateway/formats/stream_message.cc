@@ -71,6 +71,7 @@ void set_value(const fsm::Event& event, Message& message) {
     message.set_value(event.value.bytes.data(), event.value.bytes.size());
     message.set_index(event.value.index);
     fsm::set_any_lease(event.value.lease.or_empty(), message);
+    message.set_lock(event.value.is_lock());
 }
 
 // Without bytes, the value isn't set since value.index.
@@ -89,6 +90,7 @@ SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool
             append_all(out, ",\"index\":", value.index);
             append_expire_member(value, utc_offset_ns, out);
             append_lease_member(value.lease, out);
+            append_lock_member(value.is_lock(), out);
             out += expired ? ",\"expired\":true" : "";
         },
         [&](v1::ServerMessage& message) {
@@ -101,6 +103,7 @@ SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool
             set_expire(value, utc_offset_ns, watched);
             watched.set_expired(expired);
             fsm::set_any_lease(value.lease.or_empty(), watched);
+            watched.set_lock(value.is_lock());
         });
 }
 
@@ -119,6 +122,7 @@ void append_event_json(const fsm::Event& event, std::int64_t utc_offset_ns, std:
         append_expire_member(event.value, utc_offset_ns, out);
     }
     append_lease_member(event.value.lease, out);
+    append_lock_member(event.value.is_lock(), out);
     if (event.prev_value) {
         out += ",\"prev_value\":";
         append_bare_value_json(*event.prev_value, out);

@@ -35,9 +35,40 @@ MaybeProblem take_named(const nlohmann::json& json, std::string_view index_name,
     return std::nullopt;
 }
 
+MaybeProblem take_put(nlohmann::json& content, const std::string& name, Message::Put& message) {
+    std::optional<std::string> source;
+    if (content.contains("moved_from") || content.contains("moved_from_base64")) {
+        source = take_bytes_member(content, "moved_from");
+        if (source.value_or("").empty()) {
+            return invalid("put: \"moved_from\" must be the name of a value.");
+        }
+        message.set_moved_from(*source);
+    }
+    Put put;
+    if (MaybeProblem error = parse_put_members(content, put)) {
+        return invalid("put: " + error->detail, error->reason);
+    }
+    put.name = name;
+    move_put(put, message);
+    return std::nullopt;
+}
+
+MaybeProblem take_move(nlohmann::json& content, Message::Move& message) {
+    const std::optional<std::string> from = take_bytes_member(content, "from");
+    const std::optional<std::string> to = take_bytes_member(content, "to");
+    if (!from || !to) {
+        return invalid(R"("move" must be an object with the names "from" and "to", or with )"
+                       R"("from_base64" and "to_base64" in standard base64)");
+    }
+    *(fsm::is_valid_utf8(*from) ? message.mutable_from() : message.mutable_from_bytes()) = *from;
+    *(fsm::is_valid_utf8(*to) ? message.mutable_to() : message.mutable_to_bytes()) = *to;
+    return take_named(content, "prev_index",
+                      [&](fsm::Index index) { message.set_prev_index(index); });
+}
+
 // One operation, such as {"check":{"name":"c","index":7}}.
 MaybeProblem take_operation(nlohmann::json& json, Message& message) {
-    const auto kinds = {"put", "delete", "check", "get"};
+    const auto kinds = {"put", "delete", "move", "check", "get"};
     erase_nulls(json, kinds);
     if (!json.is_object() || json.size() != 1) {
         return invalid(fmt::format("must be an object with one member: {} or {}",
@@ -46,6 +77,9 @@ MaybeProblem take_operation(nlohmann::json& json, Message& message) {
     }
     const std::string kind = json.begin().key();
     nlohmann::json& content = json.begin().value();
+    if (kind == "move") {
+        return take_move(content, *message.mutable_move());
+    }
     const std::optional<std::string> name = take_bytes_member(content, "name");
     if (!name) {
         if (const auto error = find_base64_error(content, "name")) {
@@ -56,13 +90,7 @@ MaybeProblem take_operation(nlohmann::json& json, Message& message) {
             " must be an object with a \"name\", or with \"name_base64\" in standard base64");
     }
     if (kind == "put") {
-        Put put;
-        if (MaybeProblem error = parse_put_members(content, put)) {
-            return invalid("put: " + error->detail, error->reason);
-        }
-        put.name = *name;
-        move_put(put, *message.mutable_put());
-        return std::nullopt;
+        return take_put(content, *name, *message.mutable_put());
     }
     if (kind == "delete") {
         fsm::set_any_name(*name, *message.mutable_delete_());
@@ -99,6 +127,8 @@ void append_found(const v1::TransactionResult::Get& get, std::string& out) {
         out += ",\"expire\":\"" + rfc3339_text(expire_ns) + '"';
     }
     append_lease_member(fsm::Bytes::or_null(fsm::any_lease(get)), out);
+    append_lock_member(get.lock(), out);
+    append_type_member(fsm::value_type_of(get.type()), out);
 }
 
 void append_result(const v1::TransactionResult& result, std::string& out) {

@@ -29,6 +29,8 @@ void end_value(const fsm::Value& value, const fsm::ValueNotes* details, std::siz
     append_index(value.index, out);
     append_expire_member(value, utc_offset_ns, out);
     append_lease_member(value.lease, out);
+    append_lock_member(value.is_lock(), out);
+    append_type_member(value.marks.type(), out);
     if (details != nullptr) {
         append_notes(*details, out);
         append_all(out, ",\"create_index\":", value.create_index(),
@@ -80,6 +82,27 @@ void append_lease_member(const fsm::Bytes& lease, std::string& out) {
     if (lease) {
         out += ',';
         append_bytes_member("lease", *lease, out);
+    }
+}
+
+void append_lock_member(bool is_lock, std::string& out) {
+    if (is_lock) {
+        out += ",\"lock\":true";
+    }
+}
+
+void append_type_member(fsm::ValueType type, std::string& out, std::string_view key) {
+    if (type != fsm::ValueType::unknown) {
+        append_all(out, ",\"", key, "\":\"", name_of(type), "\"");
+    }
+}
+
+void append_move_members(fsm::Move move, std::string& out) {
+    for (const auto& [key, name] : {std::pair("moved_from", move.from), {"moved_to", move.to}}) {
+        if (!name.empty()) {
+            out += ',';
+            append_bytes_member(key, name, out);
+        }
     }
 }
 
@@ -138,7 +161,10 @@ void append_version_json(const fsm::PastValue& version, std::string& out) {
     }
     append_index(version.index, out);
     append_lease_member(version.lease, out);
+    append_lock_member(version.marks.is_lock(version.lease != nullptr), out);
+    append_type_member(version.marks.type(), out);
     append_notes(version.notes, out);
+    append_move_members(version.notes.attribution.move(), out);
     out += '}';
 }
 
@@ -164,6 +190,9 @@ void append_change_json(const fsm::Event& change, std::int64_t utc_offset_ns, st
         append_all(out, ",\"expiry_changed\":true,\"value_index\":", change.value.index);
     }
     append_lease_member(change.value.lease, out);
+    append_lock_member(change.value.is_lock(), out);
+    append_type_member(change.value.marks.type(), out, "value_type");
+    append_move_members(change.attribution.move(), out);
     if (const fsm::Value* const ended = change.ended()) {
         out += ",\"prev_value\":{";
         if (ended->bytes) {
@@ -173,6 +202,8 @@ void append_change_json(const fsm::Event& change, std::int64_t utc_offset_ns, st
         append_all(out, "\"index\":", ended->index);
         append_expire_member(*ended, utc_offset_ns, out);
         append_lease_member(ended->lease, out);
+        append_lock_member(ended->is_lock(), out);
+        append_type_member(ended->marks.type(), out);
         out += '}';
     }
     out += '}';

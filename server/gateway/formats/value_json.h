@@ -21,11 +21,19 @@ void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, s
 // ,"lease":"name" unless it is null.
 void append_lease_member(const fsm::Bytes& lease, std::string& out);
 
+// ,"lock":true if it is one.
+void append_lock_member(bool is_lock, std::string& out);
+// ,"type":"string" unless it is unknown. Objects whose "type" is that of a change pass
+// "value_type".
+void append_type_member(fsm::ValueType type, std::string& out, std::string_view key = "type");
+// ,"moved_from"?,"moved_to"?
+void append_move_members(fsm::Move move, std::string& out);
+
 // ,"time"?,"by"?,"comment"? Below, "by" stands for the last two.
 void append_notes(const fsm::ValueNotes& notes, std::string& out);
 
-// {"name","value","index","expire"?,"lease"?}. Unless `details` is null, also "time"?, "by"?,
-// "create_index", "version", and "tied" unless that is 0.
+// {"name","value","index","expire"?,"lease"?,"lock"?,"type"?}. Unless `details` is null, also
+// "time"?, "by"?, "create_index", "version", and "tied" unless that is 0.
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,
                        std::string& out, const fsm::ValueNotes* details = nullptr,
                        std::size_t tied_count = 0);
@@ -41,12 +49,12 @@ void append_deleted_json(std::string_view name, const fsm::Value& value, fsm::In
 // {"value","index","lease"?}
 void append_bare_value_json(const fsm::Value& value, std::string& out);
 
-// {"value","index","lease"?,"time"?,"by"?}, or for a deletion "deleted":true instead of the value,
-// and "expired":true if its ttl ended it.
+// {"value","index","lease"?,"lock"?,"type"?,"time"?,"by"?} and a move, or for a deletion
+// "deleted":true instead of the value, and "expired":true if its ttl ended it.
 void append_version_json(const fsm::PastValue& version, std::string& out);
 
-// {"index","time","by"?,"type","name","value"?,"expire"?,"lease"?,"expired"?,"prev_value"?}. The
-// index is that of the change, and a deletion has "prev_value", too.
+// {"index","time","by"?,"type","name","value"?,"expire"?,"lease"?,"expired"?,"prev_value"?}. It
+// also has marks and a move. The index is that of the change, and a deletion has "prev_value", too.
 void append_change_json(const fsm::Event& change, std::int64_t utc_offset_ns, std::string& out);
 
 struct ListPage {

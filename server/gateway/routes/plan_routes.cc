@@ -17,9 +17,14 @@ HttpResponse conflicts_response(const plan::PlanResult& result) {
         first.reason == plan::Item::Reason::exists
             ? R"(To replace such values, add "overwrite":true. To leave them out, add )"
             : "To leave such values out, add ";
-    HttpProblem problem(Problem{Reason::conflicting_changes,
-                                "Nothing was changed, because " + shown(first.name) + ' ' +
-                                    first.detail + ". " + way + R"("skip_conflicts":true.)"});
+    const std::string advice =
+        first.reason == plan::Item::Reason::only_copy
+            ? "Writes from before cluster version 26 don't record moves. List the other names "
+              "in \"names\", and change this one yourself."
+            : way + R"("skip_conflicts":true.)";
+    HttpProblem problem(Problem{
+        Reason::conflicting_changes,
+        "Nothing was changed, because " + shown(first.name) + ' ' + first.detail + ". " + advice});
     problem.more_members.reserve(result.response_bytes);
     append_conflicts_member(result, false, problem.more_members);
     return problem;

@@ -45,6 +45,8 @@ void add_attribute_headers(const ApiRequest& request, const fsm::Value& value,
                             rfc3339_text(fsm::utc_of(value.deadline_ns, request.utc_offset_ns())));
     }
     add_text_header("Cairn-Lease", value.lease.or_empty(), response);
+    add_text_header("Cairn-Lock", value.is_lock() ? "true" : "", response);
+    add_text_header("Cairn-Type", name_of(value.marks.type()), response);
     if (details == nullptr) {
         return;
     }
@@ -185,7 +187,8 @@ Result<Put> parse_put(const ApiRequest& request) {
 Result<Put> parse_put_bytes(const ApiRequest& request) {
     Put put{.value = std::string(request.http.body),
             .ttl_ns = request.parameters.ttl_ns,
-            .keep_expiry = request.parameters.keep_expiry};
+            .keep_expiry = request.parameters.keep_expiry,
+            .marks = request.parameters.marks};
     if (const auto error = add_conditions(request, put)) {
         return *error;
     }
@@ -218,7 +221,11 @@ Result<Touch> parse_touch(const ApiRequest& request) {
 // ---- DELETE
 
 HttpResponse deleted_response(const ApiRequest& request, const RemovedValue& removed) {
-    const fsm::Value value{removed.value.bytes, removed.value.index, 0, removed.value.lease};
+    // The result of a retry has no marks, so no result shows them.
+    const fsm::Value value{.bytes = removed.value.bytes,
+                           .index = removed.value.index,
+                           .lease = removed.value.lease,
+                           .marks = {fsm::LockMark::setting, fsm::ValueType::unknown}};
     if (request.path.starts_with("/v1/raw/")) {
         HttpResponse response = value_response(request, value, nullptr);
         response.add_header("Cairn-Deleted-Index", removed.deleted_index);
@@ -426,7 +433,7 @@ std::span<const Route> value_routes() {
          serve_call<parse_touch, written_response>},
         {"/v1/values/{name}", "POST", write | Input::body, post_input},
         {"/v1/raw/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
-        {"/v1/raw/{name}", "PUT", put | Input::ttl | Input::keep_expiry,
+        {"/v1/raw/{name}", "PUT", put | Input::ttl | Input::keep_expiry | Input::marks,
          serve_call<parse_put_bytes, written_response>},
         {"/v1/raw/{name}", "DELETE", write | Input::if_match,
          serve_call<parse_delete, deleted_response>},
