@@ -191,10 +191,12 @@ void append_item(const plan::Item& item, bool with_content, std::string& out) {
         out += ',';
         append_bytes_member("source", item.source, out);
     }
-    append_move_members({item.moved_from, item.moved_to}, out);
     if (item.changed_by) {
         append_all(out, ",\"index\":", item.changed_by->index);
         append_notes({item.changed_by->time_ns, item.changed_by->attribution}, out);
+    }
+    if (with_content) {
+        append_move_members({item.moved_from, item.moved_to}, out);
     }
     if (with_content && item.wanted) {
         if (!item.source.empty()) {
