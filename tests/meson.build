@@ -154,6 +154,7 @@ test_files = {
     'unit/server/history/history_index_test.cc',
     'unit/server/history/history_test.cc',
     'unit/server/history/history_timeline_test.cc',
+    'unit/server/history/marks_test.cc',
     'unit/server/history/value_fields_test.cc',
     'unit/server/node/disk_plan_test.cc',
     'unit/server/node/hand_over_test.cc',

@@ -12,7 +12,8 @@ under "/" at several revisions, and one token has a certificate. Since version 1
 the token and the values of each, and "store-backup" is that of "tenant". Since version 22, "users.json" has the users
 and roles of `default` and "tenant", with the passwords and tokens of those that have signed in. Since version 24,
 the certificate names "reserved in …" are reserved, and "released in …" were; they end in "snapshot" and "log".
-Since version 25, the names in "commented/" have comments, from transactions of more than 128 operations.
+Since version 25, the names in "commented/" have comments, from transactions of more than 128 operations. Since
+version 26, those in "marked/" have marks and moves.
 """
 import argparse
 import json
@@ -29,6 +30,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster", "harness"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
 import etcd  # noqa: E402  pylint: disable=wrong-import-position
+import sample_marks  # noqa: E402  pylint: disable=wrong-import-position
 import sample_users  # noqa: E402  pylint: disable=wrong-import-position
 import stores  # noqa: E402  pylint: disable=wrong-import-position
 from client import bearer  # noqa: E402  pylint: disable=wrong-import-position
@@ -265,6 +267,7 @@ def main():
         client = cluster.leader().client()
         change_certificate_names(client, "snapshot")
         write_with_comments(client, "snapshot")
+        sample_marks.write(client, "marked/snapshot/")
         # A small `default` would get a snapshot instead of a tombstone.
         for number in range(64):
             assert client.put("padding", f"{number:1000}").status in (200, 201)
@@ -283,6 +286,7 @@ def main():
         sign_ins += change_users(cluster)
         change_certificate_names(client, "log")
         write_with_comments(client, "log")
+        sample_marks.write(client, "marked/log/")
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507
         assert client.put("large", "x" * DATA_BYTES_MAX).status == 507

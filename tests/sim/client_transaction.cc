@@ -123,6 +123,13 @@ void TransactionDraw::put(const std::string& name) {
     part.value = next_value_();
     put.set_name(name);
     put.set_value(part.value);
+    // Marks and moves change no outcome, so the position chooses them.
+    const int position = transaction.operations_size() - 1;
+    put.set_type(static_cast<server::v1::ValueType>(position % server::v1::ValueType_ARRAYSIZE));
+    if (position > 0) {
+        const Operation& before = transaction.operations(position - 1);
+        put.set_moved_from(before.has_put() ? before.put().name() : before.delete_().name());
+    }
     if (random_.chance(500)) {
         put.set_create(true);
     } else if (random_.chance(2000)) {

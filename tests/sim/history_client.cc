@@ -29,8 +29,8 @@ bool has_same_bytes(const fsm::Value* a, const fsm::Value* b) {
 }
 
 plan::Value as_listed(const fsm::Value& value, bool is_lease) {
-    return {value.bytes, value.index,          value.deadline_ns,
-            value.lease, value.create_index(), is_lease};
+    return {value.bytes,          value.index, value.deadline_ns, value.lease,
+            value.create_index(), is_lease,    value.is_lock()};
 }
 
 }  // namespace
@@ -249,7 +249,9 @@ std::size_t HistoryClient::check_page(const server::Asked<server::ListChanges>& 
         require(expected != nullptr && digest_of(change) == digest_of(*expected) &&
                     change.time_ns == expected->time_ns &&
                     change.attribution.author() == expected->attribution.author() &&
-                    change.attribution.comment() == expected->attribution.comment(),
+                    change.attribution.comment() == expected->attribution.comment() &&
+                    change.attribution.move().from == expected->attribution.move().from &&
+                    change.attribution.move().to == expected->attribution.move().to,
                 "the change of ", change.name, " at ", change.at_index,
                 " is listed, but isn't the next one");
     }
@@ -289,9 +291,10 @@ void HistoryClient::write_difference(const fsm::Page& then, const fsm::Page& now
             as_listed(now.items[i].value, now.tied_counts.at(i) > 0);
     }
     server::v1::Transaction transaction;
+    const plan::Request request{.action = plan::Revert(), .restores_ttls = false};
     for (const auto& [name, each] : differences) {
-        if (plan::has_same_content(each.now, each.wanted) ||
-            plan::restore_omission(name, each.now, each.wanted)) {
+        if (plan::is_same(each.now, each.wanted) ||
+            plan::restore_omission(request, name, each.now, each.wanted)) {
             continue;
         }
         if (each.wanted) {
@@ -332,10 +335,7 @@ void HistoryClient::check_revert(raft::Index moment, raft::Index listed,
             return all.value_at(other, listed)->lease.or_empty() == name;
         };
         const bool is_lease = std::ranges::any_of(all.names_at("", listed), is_tied);
-        const bool is_override = then != nullptr && before != nullptr && !before->lease &&
-                                 before->create_index() <= then->index;
-        if (is_temporary(then) || (is_temporary(before) && !is_override) ||
-            (then == nullptr && is_lease)) {
+        if (is_temporary(then) || is_temporary(before) || is_lease) {
             require(after == nullptr || after == before || after->index < committed, "a revert at ",
                     committed, " wrote ", name, ", which it must leave out");
             world_.trace.sometimes("revert left a value out");

@@ -61,7 +61,8 @@ std::uint64_t digest_of(const fsm::Event& event) {
     std::uint64_t digest = hash_of(event.name);
     for (const std::uint64_t word :
          {static_cast<std::uint64_t>(event.kind), std::uint64_t{event.expired}, event.at_index,
-          std::uint64_t{event.at_position}, digest_of(event.value), digest_of(event.prev_value)}) {
+          std::uint64_t{event.at_position}, digest_of(event.value), digest_of(event.prev_value),
+          std::uint64_t{event.value.marks.bits()}}) {
         digest = mix(digest ^ word);
     }
     return digest;

@@ -70,17 +70,20 @@ def test_names_select_a_pair_by_either_side(cluster, name):
 
 def test_locks_stay_and_other_ttls_are_copied(cluster, name):
     client, p = ready(cluster), f"{name}/"
-    write(client, {p + "a/lease": "", p + "a/held": "free", p + "a/plain.lock": ""})
-    for rest, members in (("a/tied", {"lease": p + "a/lease"}), ("a/short", {"ttl": "4m"}), ("a/job.lock", {"ttl": "1h"}),
-                          ("a/offer", {"ttl": "1h"}), ("b/held", {"ttl": "4m"}), ("b/extra", {"ttl": "4m"})):
+    write(client, {p + "a/lease": "", p + "a/held": "free"})
+    lock = {"ttl": "1h", "create": True}
+    for rest, members in (("a/tied", {"lease": p + "a/lease"}), ("a/promo", {"ttl": "4m"}), ("a/team-leader", {"ttl": "720h"}),
+                          ("a/backup", lock), ("b/held", lock), ("b/extra", lock)):
         expect(client.put(p + rest, "x", **members), 201)
-    expire = parse_time(client.get(p + "a/offer").json["expire"])
-    done = carry_out(client, "rename", source=p + "a/", to=p + "b/", overwrite=True, prune=True)
-    assert outline(done, p) == {
-        **dict.fromkeys(("b/tied", "b/short", "b/job.lock", "b/held", "b/extra"), "temporary"), "b/lease": "lease",
-        "a/offer": "deleted", "b/offer": "created", "a/plain.lock": "deleted", "b/plain.lock": "created"}
-    assert abs(parse_time(client.get(p + "b/offer").json["expire"]) - expire) < 600
-    assert set(contents(client, p + "a/")) == {"lease", "held", "tied", "short", "job.lock"}
+    route, settings = {"source": p + "a/", "to": p + "b/", "overwrite": True, "prune": True}, ("tied", "promo", "team-leader")
+    before = {rest: client.get(f"{p}a/{rest}").json for rest in settings}
+    kept = {**dict.fromkeys(("b/backup", "b/held", "b/extra"), "lock"), "b/lease": "lease"}
+    assert outline(preview(client, "rename", restore_ttls=False, **route), p) == kept | {f"b/{rest}": "temporary" for rest in settings}
+    done = carry_out(client, "rename", **route)
+    assert outline(done, p) == kept | {f"a/{rest}": "deleted" for rest in settings} | {f"b/{rest}": "created" for rest in settings}
+    for rest in settings:
+        assert client.get(f"{p}b/{rest}").json == before[rest] | {"name": f"{p}b/{rest}", "index": done["index"]}
+    assert set(contents(client, p + "a/")) == {"lease", "held", "backup"}
 
 
 def test_the_leases_of_the_etcd_api_stay(make_cluster):
@@ -123,7 +126,7 @@ def test_wrong_copies(cluster, name):
         for wrong in ({"to": ""}, {"source": ""}, {"to": None}, {"to": 7}, {"prune": True}, {"overwrite": "yes"}):
             expect(send(client, route, **{"source": p + "a", "to": p + "b", **wrong}), 400)
         expect(send(client, route, source=p + "a"), 400)
-        expect(send(client, route, source=p + "a", to=p + "b", restore_ttls=True), 400, "unknown_member")
+        expect(send(client, route, source=p + "a", to=p + "b", indexes=[1]), 400, "unknown_member")
         expect(send(client, route, source=p + "none", to=p + "b"), 404, "no_such_value")
         expect(send(client, route, source=p + "none/", to=p + "a/", prune=True), 404, "no_such_value")
     assert set(contents(client, p)) == {"a", "a/x"}

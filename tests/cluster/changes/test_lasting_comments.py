@@ -1,7 +1,9 @@
-"""A comment lasts as long as its version: through restarts, new members, backups and moves, but not through a forget."""
+"""Comments, marks and the records of renames last as long as their versions: through restarts, new members, backups and
+moves of a store. A forget erases them."""
 import pathlib
 
 import cluster as harness
+import sample_marks
 import stores
 from client import Client
 from cluster_backups import cairn, following, restore
@@ -18,6 +20,7 @@ def write_samples(client: Client) -> None:
     client.put("gone", "", comment="created ✓")
     client.delete("gone", query="?comment=deleted")
     write(client, numbered("many/", 200, ""), comment="many ✓")
+    sample_marks.write(client, "marked/")
 
 
 def check_samples(node: harness.Node) -> None:
@@ -25,11 +28,14 @@ def check_samples(node: harness.Node) -> None:
     assert version_comments(client, "a") == ["third ✓", None, "first ✓"]
     assert version_comments(client, "gone") == ["deleted", "created ✓"]
     assert comment_of(client, "a") == "third ✓" and comment_of(client, "many/00199") == "many ✓"
+    sample_marks.check(client, "marked/")
     assert usage(node, "?prefix=many/")["bytes"] == 200 * (200 + len("many/00000many ✓".encode()))
 
 
 def comments_in_history(node: harness.Node) -> list[str | None]:
-    return [change.get("comment") for change in all_pages(node.client(), "/v1/changes?timeout=60s", "changes")]
+    sample_marks.check_changes(node.client(), "marked/")
+    changes = all_pages(node.client(), "/v1/changes?timeout=60s", "changes")
+    return [change.get("comment") for change in changes if not change["name"].startswith("marked/")]
 
 
 @harness.store_variant
@@ -54,10 +60,12 @@ def test_the_history_on_disk_has_them(make_cluster):
     cluster = make_cluster(1)
     client = ready(cluster)
     index = client.put("early", "", comment="long ago").json["index"]
+    sample_marks.write(client, "marked/")
     for number in range(11):
         write(client, numbered("", 10_000, str(number)))
     (change,) = all_pages(client, f"/v1/changes?timeout=60s&prefix=early&until={index}", "changes")
     assert change["comment"] == "long ago"
+    sample_marks.check_changes(client, "marked/")
 
 
 def test_full_and_continuous_backups(make_cluster, directory):

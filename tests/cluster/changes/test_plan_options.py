@@ -60,7 +60,7 @@ def test_a_plan_applies_only_while_its_names_are_unchanged(cluster, name):
         assert [each["name"] for each in problem["failed"]] == [folder + "00001"] and problem["outcome"] == "not_applied"
         assert set(contents(client, folder).values()) == {"bad"}
         assert preview(client, route, planned_at=planned_at, **members)["index"] == planned_at
-        client.put(folder + "lock", "", ttl="1m")
+        client.put(folder + "lock", "", ttl="1m", create=True)
         planned_at = preview(client, route, **members)["index"]
         client.delete(folder + "lock")
         write(client, {f"{name}/elsewhere": route, folder + "new": "stays"})

@@ -12,10 +12,10 @@ def test_a_renamed_value_stays_if_its_old_name_is_left_out(cluster, name):
     client.put(p + "s/a", "moved", ttl="24h")
     write(client, {p + "t/a": "replaced", p + "s/b": "plain"})
     renamed = carry_out(client, "rename", source=p + "s/", to=p + "t/", overwrite=True)["index"]
-    undone = carry_out(client, "undo", indexes=[renamed])
+    undone = carry_out(client, "undo", indexes=[renamed], restore_ttls=False)
     assert {each["name"]: each["reason"] for each in undone["skipped"]} == {p + "s/a": "temporary", p + "t/a": "temporary"}
     assert contents(client, p) == {"s/b": "plain", "t/a": "moved"}
-    assert cairn(ports_of(cluster), "undo", str(renamed), "--restore-ttls").returncode == 0
+    assert cairn(ports_of(cluster), "undo", str(renamed)).returncode == 0
     assert contents(client, p) == {"s/a": "moved", "s/b": "plain", "t/a": "replaced"}
     assert "expire" in client.get(p + "s/a").json
 
@@ -34,14 +34,14 @@ def test_a_renamed_value_stays_if_its_old_name_is_a_skipped_conflict(cluster, na
         assert contents(client, source) == {"00000": "same", "00001": "another", "00002": "same"}
 
 
-def test_a_renamed_value_goes_if_the_undone_writes_have_also_created_it(cluster, name):
+def test_a_renamed_value_stays_if_its_old_name_is_a_lock(cluster, name):
     client, p = ready(cluster), f"{name}/"
     created = write(client, {p + "old": "moved"})
     carry_out(client, "rename", source=p + "old", to=p + "new")
-    locked = client.put(p + "old", "lock", ttl="1h").json["index"]
+    locked = client.put(p + "old", "lock", ttl="1h", create=True).json["index"]
     undone = carry_out(client, "undo", indexes=[f"{created}-{locked}"])
-    assert [each["name"] for each in undone["skipped"]] == [p + "old"]
-    assert contents(client, p) == {"old": "lock"}
+    assert {each["name"]: each["reason"] for each in undone["skipped"]} == {p + "old": "lock", p + "new": "lock"}
+    assert contents(client, p) == {"old": "lock", "new": "moved"}
 
 
 def rename_in_turn(client, prefix, *pairs):
@@ -105,7 +105,7 @@ def test_a_renewed_copy_is_a_conflict(cluster, name):
     client.put(p + "a", "1", ttl="1h")
     copied = carry_out(client, "copy", source=p + "a", to=p + "b")["index"]
     expect(client.request("PATCH", f"/v1/values/{p}b", {"ttl": "24h"}), 200)
-    refused = expect(send(client, "undo", indexes=[copied], restore_ttls=True), 409, "conflicting_changes")
+    refused = expect(send(client, "undo", indexes=[copied]), 409, "conflicting_changes")
     assert [each["name"] for each in refused.json["conflicts"]] == [p + "b"]
 
 

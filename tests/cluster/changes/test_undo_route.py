@@ -74,15 +74,15 @@ def test_a_conflict_changes_nothing_unless_it_is_skipped(cluster, name):
 def test_locks_and_leases_are_skipped(cluster, name):
     client, p = ready(cluster), f"{name}/"
     start = write(client, {p + "override": "permanent"})
-    puts = [{"name": p + "lock", "ttl": "1h"}, {"name": p + "lease"}, {"name": p + "tied", "lease": p + "lease"},
+    puts = [{"name": p + "lock", "ttl": "1h", "create": True}, {"name": p + "lease"}, {"name": p + "tied", "lease": p + "lease"},
             {"name": p + "override", "ttl": "1h"}]
     bad = client.request("POST", "/v1/txn", {"operations": [{"put": {"value": "x", **put}} for put in puts]}).json["index"]
-    expected = {"lock": "temporary", "lease": "lease", "tied": "temporary", "override": "updated"}
+    expected = {"lock": "lock", "lease": "lease", "tied": "deleted", "override": "updated"}
     assert outline(preview(client, "revert", prefix=p, to=start), p) == expected
     assert outline(carry_out(client, "undo", indexes=[bad]), p) == expected
-    assert "expire" not in client.get(p + "override").json and len(contents(client, p)) == 4
+    assert "expire" not in client.get(p + "override").json and len(contents(client, p)) == 3
     released = client.delete(p + "lock").json["deleted_index"]
-    assert outline(carry_out(client, "undo", indexes=[released]), p) == {"lock": "temporary"}
+    assert outline(carry_out(client, "undo", indexes=[released]), p) == {"lock": "lock"}
 
 
 def test_an_override_is_undone_after_it_has_expired(cluster, name):
@@ -94,18 +94,15 @@ def test_an_override_is_undone_after_it_has_expired(cluster, name):
     assert contents(client, name) == {"": "info"}
 
 
-def test_values_with_a_ttl_come_back_on_request(cluster, name):
+def test_values_with_a_ttl_come_back_unless_the_request_says_no(cluster, name):
     client, p = ready(cluster), f"{name}/"
-    client.put(p + "from/offer", "x", ttl="2h")
-    expire = client.get(p + "from/offer").json["expire"]
+    client.put(p + "from/job.lock", "x", ttl="4m")
+    expire = client.get(p + "from/job.lock").json["expire"]
     renamed = carry_out(client, "rename", source=p + "from/", to=p + "to/")["index"]
-    assert set(outline(preview(client, "undo", indexes=[renamed])).values()) == {"temporary"}
-    done = carry_out(client, "undo", indexes=[renamed], restore_ttls=True)
-    assert outline(done, p) == {"from/offer": "created", "to/offer": "deleted"}
-    assert abs(parse_time(client.get(p + "from/offer").json["expire"]) - parse_time(expire)) < 600
-    for lock, ttl in (("short", "4m"), ("job.lock", "2h")):
-        taken = client.put(p + lock, "", ttl=ttl).json["index"]
-        assert outline(carry_out(client, "undo", indexes=[taken], restore_ttls=True), p) == {lock: "temporary"}
+    assert set(outline(preview(client, "undo", indexes=[renamed], restore_ttls=False)).values()) == {"temporary"}
+    done = carry_out(client, "undo", indexes=[renamed])
+    assert outline(done, p) == {"from/job.lock": "created", "to/job.lock": "deleted"}
+    assert client.get(p + "from/job.lock").json["expire"] == expire
 
 
 def test_wrong_undos(cluster, name):

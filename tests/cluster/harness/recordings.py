@@ -29,9 +29,11 @@ def without_time(values):
 
 def recorded_values(version):
     with open(recorded(version, "values.json"), encoding="utf-8") as file:
-        values = without_time(json.load(file))
-    # Before version 7, no read showed a lease.
-    return [{"lease": "session", **value} if value.get("name") == "tied" else value for value in values]
+        values = json.load(file)
+    # Before version 7, no read showed a lease. Before version 26, every temporary value counts as a lock.
+    values = [{"lease": "session", **value} if value.get("name") == "tied" else value for value in values]
+    return without_time(value | {"lock": True} if int(version) < 26 and value.keys() & {"expire", "lease"} else value
+                        for value in values)
 
 
 def values_of(node):
@@ -114,7 +116,7 @@ def open_recorded(make_cluster, recording, size=3, serves_etcd=False):
 def start_upgrading(cluster):
     """Starts all nodes so that the history keeps the aging recorded changes."""
     for node in cluster.nodes:
-        node.start("--history", "36500d", told_the_cluster=False)
+        node.start("--history", "36500d", "--upgrade-delay", "0", told_the_cluster=False)
     cluster.wait_ready()
 
 

@@ -8,6 +8,7 @@ import subprocess
 
 import cluster as harness
 import etcd
+import sample_marks
 import stores
 from backups import recover
 from client import bearer, wait_until
@@ -124,6 +125,9 @@ def check_data_directories(make_cluster, versions):
             if int(version) >= 25:
                 check_comments(node)
                 check_replayed_undos(node)
+            for prefix in ("marked/snapshot/", "marked/log/") if int(version) >= 26 else ():
+                sample_marks.check(node.client(), prefix)
+                sample_marks.check_changes(node.client(), prefix)
         check_etcd_api(cluster, version)
         if int(version) >= 14:
             check_stores(cluster, version)
@@ -191,7 +195,7 @@ def check_data_beyond_the_limit(make_cluster, versions):
             assert "max_bytes" in refused.json["detail"], refused
         assert client.put("text", "HELLO").status == 200
         assert client.delete("binary").status == 200
-        for prefix in ("many/", "/", ".etcd-leases/", "commented/") if int(version) >= 10 else ("many/",):
+        for prefix in ("many/", "/", ".etcd-leases/", "commented/", "marked/") if int(version) >= 10 else ("many/",):
             assert client.request("DELETE", f"/v1/values?prefix={prefix}").status == 200
         for name in set(stores.listed(client)) - {"default"}:
             stores.Store(cluster, name).delete()

@@ -9,9 +9,10 @@ namespace {
 
 // A new field keeps this from compiling. Add it here, and give it to the values of the test.
 auto all_fields_of(const Value& value) {
-    const auto& [bytes, index, deadline_ns, lease, first_index, overwrites] = value;
+    const auto& [bytes, index, deadline_ns, lease, first_index, overwrites, marks] = value;
     return std::tuple(std::string(bytes.or_empty()), index, deadline_ns,
-                      std::string(lease.or_empty()), first_index, overwrites);
+                      std::string(lease.or_empty()), first_index, std::uint64_t{overwrites},
+                      marks.bits());
 }
 
 TEST_CASE("value fields: snapshots, the history and forwarded results keep them") {
@@ -25,7 +26,8 @@ TEST_CASE("value fields: snapshots, the history and forwarded results keep them"
     }
     Event event = events.back();
     REQUIRE(event.prev_value.has_value());
-    REQUIRE((event.value.lease && event.value.first_index != 0 && event.value.overwrites == 2));
+    REQUIRE((event.value.lease && event.value.first_index != 0 && event.value.overwrites == 2 &&
+             event.value.marks != Marks()));
 
     teams.reload();
     CHECK(all_fields_of(teams.machine.values().find("a")->value()) == all_fields_of(event.value));
@@ -41,7 +43,9 @@ TEST_CASE("value fields: snapshots, the history and forwarded results keep them"
     server::v1::CommandOutput message;
     encode_output({.kind = Output::Kind::remove, .index = event.value.index, .value = event.value},
                   message);
-    // The result of a write shows these two only in the etcd API, which has its own encoding.
+    // The result of a write shows these two only in the etcd API, which has its own encoding. It
+    // has no marks.
+    event.value.marks = {};
     event.value.first_index = event.value.overwrites = 0;
     CHECK(all_fields_of(decode_output(message).value().value.value()) ==
           all_fields_of(event.value));
