@@ -54,6 +54,18 @@ void for_each_operation(std::string_view transaction, Use use) {
     }
 }
 
+// Counts the operations that can create a value.
+std::size_t count_written(std::string_view transaction) {
+    std::size_t count = 0;
+    for_each_operation(transaction, [&count](const Field& operation) {
+        if (operation.number == Operation::kPutFieldNumber ||
+            operation.number == Operation::kMoveFieldNumber) {
+            ++count;
+        }
+    });
+    return count;
+}
+
 // Walks the serialized TxnRequest in an EtcdCommand. Calls `use` with the request of each
 // RequestOp, and `use_compare` with each Compare, in both branches and in nested transactions.
 template <class Use, class UseCompare>
@@ -286,7 +298,7 @@ CommandCost CostEstimator::cost_of(const StateMachine* machine, std::string_view
         // Each value counts its comment.
         const std::size_t comment_bytes =
             find_field(command, Command::kCommentFieldNumber).bytes.size();
-        cost.overhead_bytes = cost.operations * (value_overhead_bytes + comment_bytes);
+        cost.overhead_bytes = count_written(body.bytes) * (value_overhead_bytes + comment_bytes);
         key = find_field(body.bytes, TransactionCommand::kIdempotencyKeyFieldNumber).bytes;
     } else if (body.number == Command::kEtcdFieldNumber) {
         add_cost_of_txn(machine, txn_in(body.bytes), cost);

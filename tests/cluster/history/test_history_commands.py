@@ -185,7 +185,7 @@ def test_a_write_in_between_is_not_overwritten(cluster, name):
 def test_a_revert_can_be_repeated_beside_a_lock(cluster, name):
     client, ports = prepare(cluster)
     then = str(transact(client, put(f"{name}/a", "1")))
-    transact(client, put(f"{name}/a", "2"), put(f"{name}/lock", "x", ttl="1h"))
+    transact(client, put(f"{name}/a", "2"), put(f"{name}/lock", "x", ttl="1h", create=True))
     for _ in range(2):
         assert b"left out" in done(cairn(ports, "revert", f"{name}/", "--to", then))
         assert contents(ports, name) == {"a": "1", "lock": "x"}
@@ -194,16 +194,16 @@ def test_a_revert_can_be_repeated_beside_a_lock(cluster, name):
 
 def test_locks_and_leases_are_left_out(cluster, name):
     client, ports = prepare(cluster)
-    client.put(f"{name}/released", "x", ttl="1h")
+    client.put(f"{name}/released", "x", ttl="1h", create=True)
     client.put(f"{name}/tied", "x", lease=f"{name}/released")
     then = transact(client, put(f"{name}/plain", "1"), put(f"{name}/taken", "1"))
     transact(client, delete(f"{name}/taken"))
     index = transact(client, delete(f"{name}/released"), put(f"{name}/plain", "2"), put(f"{name}/owner", "x"),
-                     put(f"{name}/taken", "x", ttl="1h"))
+                     put(f"{name}/taken", "x", ttl="1h", create=True))
     client.put(f"{name}-outside", "x", lease=f"{name}/owner")
-    client.put(f"{name}/taken", "again", ttl="1h")
-    expected = ["left out owner (is the lease of other values)", "update plain", "left out released (had an expiry)",
-                "left out taken (has an expiry)", "left out tied (had a lease)"]
+    client.put(f"{name}/taken", "again", ttl="1h", prev_index=index)
+    expected = ["left out owner (is the lease of other values)", "update plain", "left out released (was a lock)",
+                "left out taken (is a lock)", "left out tied (was tied to a lease that has ended)"]
     for words in (("revert", name, "--to", str(then), "--dry-run"), ("undo", str(index))):
         *lines, summary = lines_of(cairn(ports, *words, "--keys-only"), name)
         assert lines == expected and summary.endswith("; 4 left out"), (lines, summary)
@@ -212,7 +212,7 @@ def test_locks_and_leases_are_left_out(cluster, name):
     client.put(f"{name}/brief", "x", ttl="50ms")
     wait_until(lambda: b"expire " in cairn(ports, "changes", f"{name}/brief").stdout, 10 * harness.slowness, "it expires")
     expiry = json.loads(done(cairn(ports, "changes", f"{name}/brief", "--limit", "1", "--json")))["index"]
-    assert b"/brief (had an expiry)" in done(cairn(ports, "undo", str(expiry)), 1)
+    assert b"/brief (would have expired by now)" in done(cairn(ports, "undo", str(expiry)), 1)
     assert client.get(f"{name}/brief").status == 404
 
 
@@ -234,7 +234,7 @@ def test_several_changes_of_a_name_in_one_entry():
         request.answer(200, {"changes": entry if "until=9" in request.path else [], "values": [], "index": 10})
 
     with StandIn(respond) as node:
-        assert b"left out c (had an expiry)" in done(cairn([node.port], "undo", "9"))
+        assert b"left out c (would have expired by now)" in done(cairn([node.port], "undo", "9"))
     assert written == [{"delete": {"name": "a", "prev_index": 9}}, put("b", "old", prev_index=9)], written
 
 
@@ -441,7 +441,7 @@ def test_undo_last_warns_of_earlier_batches():
 
     def respond(request):
         changes = [change(8)] * 128 if "until=8" in request.path else [] if "since=9" in request.path else [change(9)]
-        request.answer(200, {"changes": changes, "values": [], "index": 10})
+        request.answer(200, {"changes": changes, "values": [], "index": 10, "cluster_id": "1" * 16})
 
     with StandIn(respond) as node:
         refused(cairn([node.port], "undo", "--last"), "takes back one transaction", status=0)
