@@ -77,8 +77,9 @@ TEST_CASE("large transactions: they count as long work, with a comment and if th
         append_comment("why", command);
         CHECK(work_of_entry(teams.machine, 0, command, SIZE_MAX) >= transaction_operations_max);
         CHECK(work_of_operations(command) >= transaction_operations_max);
+        const bool can_grow = operations.transaction.operations(0).has_put();
         CHECK(CostEstimator().cost_of(&teams.machine, command).overhead_bytes ==
-              transaction_operations_max * (value_overhead_bytes + 3));
+              (can_grow ? transaction_operations_max * (value_overhead_bytes + 3) : 0));
         CHECK((only_changes_data(command) && sender_of(command) == heavy));
     }
     const std::string small = command_of(puts(small_transaction_operations_max, 1), heavy);
