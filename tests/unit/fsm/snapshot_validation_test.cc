@@ -213,7 +213,7 @@ TEST_CASE("snapshot: outcomes out of order, doubled, missing or too large") {
 
 TEST_CASE("snapshot: an earlier version has no expiry") {
     Stream stream({transactions_version, 10, 1'000, 7, 1, 0});
-    snapshot::Record older{value_at(2).bytes, 2, 900, true, true, {}, {}, {}};
+    snapshot::Record older{value_at(2).bytes, 2, 900, true, true, {}, {}, {}, {}};
     snapshot::append_record("a", older, stream.bytes);
     CHECK(refusal(stream.bytes + "v") == "an earlier version that expires");
 }
