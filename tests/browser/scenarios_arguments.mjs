@@ -75,6 +75,8 @@ const arguments_of_calls = [
   [(c, x) => c.txn([{ check: { name: x, index: 1 } }]), "string"],
   [(c, x) => c.txn([{ check: { name: "k", index: x === 0 ? -1 : x } }]), "number"],
   [(c, x) => c.txn([{ get: { name: x } }]), "string"],
+  [(c, x) => c.txn([{ move: { from: x, to: "b" } }]), "string"],
+  [(c, x) => c.txn([{ move: { from: "a", to: x } }]), "string"],
   [(c, x) => c.request(x), ""],
   [(c, x) => c.request({ method: x, path: "/" }), ""],
   [(c, x) => c.request({ method: "GET", path: x }), ""],
@@ -88,9 +90,9 @@ const arguments_of_calls = [
 
 const call = { signal: "", timeout: "string" };
 const write = { ...call, comment: "string" };
-const plan = { ...write, dryRun: "boolean", names: "array", plannedAt: "number", skipConflicts: "boolean" };
+const plan = { ...write, dryRun: "boolean", names: "array", plannedAt: "number", skipConflicts: "boolean", restoreTtls: "boolean" };
 const read = { ...call, consistency: "" };
-const put = { ttl: "string", lease: "string", keepExpiry: "boolean", index: "number", create: "boolean" };
+const put = { ttl: "string", lease: "string", keepExpiry: "boolean", index: "number", create: "boolean", lock: "boolean", type: "" };
 const stream = { ...call, prefix: "boolean", onSynced: "function", onConnection: "function" };
 const connecting = { token: "string function", store: "string", timeout: "string", fetch: "function", openSocket: "function" };
 
@@ -105,7 +107,7 @@ const options_of_calls = [
   [(c, o) => c.list("k", o), { ...read, search: "string" }],
   [(c, o) => c.names("k", o), read],
   [(c, o) => c.txn([{ get: { name: "k" } }], o), { ...write, prevValues: "boolean" }],
-  [(c, o) => c.undo(1, o), { ...plan, restoreTtls: "boolean" }],
+  [(c, o) => c.undo(1, o), plan],
   ...["copy", "rename"].map((method) => [(c, o) => c[method]("a", "b", o), { ...plan, overwrite: "boolean", prune: "boolean" }]),
   [(c, o) => c.history("k", o), read],
   [(c, o) => c.watch("k", o), stream],
@@ -118,6 +120,7 @@ const options_of_calls = [
 const members_of_operations = [
   [(c, o) => c.txn([{ put: { name: "k", value: "v", ...o } }]), put],
   [(c, o) => c.txn([{ delete: { name: "k", ...o } }]), { index: "number" }],
+  [(c, o) => c.txn([{ move: { from: "a", to: "b", ...o } }]), { index: "number" }],
   [(c, o) => c.txn([{ check: { name: "k", index: 0, ...o } }]), { index: null }],
   [(c, o) => c.txn([{ get: { name: "k", ...o } }]), {}],
   [(c, o) => c.txn([{ get: { name: "k" }, ...o }]), {}],

@@ -1,6 +1,6 @@
 // The client's comments, large transactions, undo, revert, copy and rename.
 import { connect } from "cairn-client";
-import { equal, good, scenario, startCluster } from "./harness.mjs";
+import { equal, good, scenario, slowness, startCluster, until } from "./harness.mjs";
 import { same } from "./units.mjs";
 
 async function all(items) {
@@ -52,7 +52,7 @@ scenario("client plans: a dry run has the content, and its choice is applied unl
   const cairn = connect((await startCluster(1)).base);
   const [from, to] = ["a\udcff/", "b\udcfe/"];
   const { index } = await cairn.txn([["x", Uint8Array.of(0xff)], ["y", "2"]].map(([name, value]) => ({ put: { name: from + name, value } })));
-  await cairn.set(`${from}lock`, "me", { ttl: "1m" });
+  await cairn.set(`${from}lock`, "me", { ttl: "1m", create: true });
   const old = await cairn.txn([{ put: { name: `${to}x`, value: "old" } }, { put: { name: `${to}extra`, value: "" } }]);
   const refused = await failure(cairn.rename(from, to));
   same([refused.status, refused.reason, refused.outcome, listed(refused.conflicts)], [409, "conflicting_changes", "not_applied", `${to}x:exists`], "a conflict");
@@ -60,7 +60,7 @@ scenario("client plans: a dry run has the content, and its choice is applied unl
   const options = { overwrite: true, prune: true };
   const plan = await cairn.rename(from, to, { ...options, dryRun: true });
   equal(listed(plan.changes), `${from}x:deleted,${from}y:deleted,${to}extra:deleted,${to}x:updated,${to}y:created`, "changes");
-  equal(listed(plan.skipped), `${to}lock:temporary`, "skipped");
+  equal(listed(plan.skipped), `${to}lock:lock`, "skipped");
   const [target, source] = [to, from].map((folder) => plan.changes.find(({ name }) => name === `${folder}x`));
   same([[...target.value], target.previous, target.source, target.sourceIndex], [[0xff], { value: "old", index: old.index }, `${from}x`, index], "a target");
   same([source.target, "value" in source], [`${to}x`, false], "its source");
@@ -87,8 +87,53 @@ scenario("client plans: an undo reports conflicts or skips them, and a revert ta
   equal((await cairn.revert({ prefix: "a/", to: first.index })).to, first.index, "an index");
   equal(await contents(cairn), before, "after the revert");
   const offer = await cairn.set("offer", "sale", { ttl: "1h" });
-  equal(listed((await cairn.undo(offer.index)).skipped), "offer:temporary", "a TTL");
-  equal(listed((await cairn.undo(offer.index, { restoreTtls: true })).changes), "offer:deleted", "with restoreTtls");
+  equal(listed((await cairn.undo(offer.index, { restoreTtls: false })).skipped), "offer:temporary", "without restoreTtls");
+  equal(listed((await cairn.undo(offer.index)).changes), "offer:deleted", "by default");
+  await cairn.set("b/offer", "sale", { ttl: "1m" });
+  const plans = [cairn.copy("b/", "c/", { restoreTtls: false }), cairn.revert({ prefix: "b/", to: first.index, restoreTtls: false })];
+  same((await Promise.all(plans)).map(({ skipped }) => listed(skipped)), ["c/offer:temporary", "b/offer:temporary"], "other plans");
+});
+
+scenario("client plans: values have their marks, and locks and elections are marked", async () => {
+  const cairn = connect((await startCluster(1)).base);
+  const marks = ({ lock, type }) => [lock ?? false, type ?? null];
+  const first = async (items) => {
+    for await (const item of items) return item;
+  };
+  const { index } = await cairn.set("promo", "1", { create: true, ttl: "1h", lock: false, type: "string" });
+  await cairn.txn([{ put: { name: "job", value: "1", ttl: "1h", lock: true, type: "other" } }]);
+  for (const [name, expected] of [["promo", [false, "string"]], ["job", [true, "other"]]]) {
+    const [read] = (await cairn.txn([{ get: { name } }])).results;
+    const [version] = (await cairn.history(name)).versions;
+    for (const value of [await cairn.get(name), await first(cairn.list(name)), read, version]) same(marks(value), expected, name);
+    const change = await first(cairn.changes({ prefix: name }));
+    same([change.type, change.lock ?? false, change.valueType], ["created", ...expected], "its change");
+  }
+  same([(await first(cairn.watch("job"))).lock, (await first(cairn.events("job", { cursor: String(index) }))).lock], [true, true], "streams");
+  same(marks((await cairn.undo(index, { dryRun: true })).changes[0].previous), [false, "string"], "a plan");
+  await cairn.delete("job", await cairn.get("job"));
+  const staysMarked = async (held) => {
+    const { expire, lock } = await cairn.get("held");
+    const renewed = await until("a renewal", () => cairn.get("held").then((now) => now.expire !== expire && now));
+    same([lock, renewed.lock, renewed.index], [true, true, held.index], "before and after a renewal");
+  };
+  await cairn.lock("held", staysMarked, { ttl: `${2 * slowness}s` });
+  await cairn.elect("held", "me", staysMarked, { ttl: `${2 * slowness}s` });
+});
+
+scenario("client plans: a transaction moves a value, and the history and an undo name both halves", async () => {
+  const cairn = connect((await startCluster(1)).base);
+  const [from, to] = ["a\udcff", "b\udcfe"];
+  await cairn.set(from, "1");
+  const target = await cairn.set(to, "old");
+  equal((await failure(cairn.txn([{ move: { from, to } }]))).status, 412, "a target that exists");
+  const { index } = await cairn.txn([{ move: { from, to, index: target.index } }]);
+  equal(await contents(cairn), `${to}=1`, "after the move");
+  const [[source], [moved]] = [(await cairn.history(from)).versions, (await cairn.history(to)).versions];
+  same([source.movedTo, moved.movedFrom], [to, from], "the versions");
+  const halves = (changes) => changes.map(({ name, movedFrom, movedTo }) => `${movedFrom ?? name}>${movedTo ?? name}`).join();
+  equal(halves(await all(cairn.changes({ since: index - 1 }))), `${from}>${to},${from}>${to}`, "the changes");
+  equal(halves((await cairn.undo(index, { names: [to], dryRun: true })).changes), `${to}>${from},${to}>${from}`, "the undo");
 });
 
 scenario("client plans: the pages of a dry run show one moment, and lost responses are retried", async () => {

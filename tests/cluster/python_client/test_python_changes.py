@@ -75,11 +75,56 @@ def test_copy_and_rename(cluster, name):
     assert failure(cairn.rename, a, c).reason == "no_such_value"
 
 
+def test_values_have_their_marks(cluster, name):
+    ready(cluster)
+    cairn, promo, job = connect(cluster.nodes), f"{name}/promo", f"{name}/job"
+    cairn.set(promo, "1", create=True, ttl="1h", lock=False, type="string")
+    cairn.txn([{"put": {"name": job, "value": "1", "ttl": "1h", "lock": True, "type": "other"}}])
+    for each, marks in ((promo, (False, "string")), (job, (True, "other"))):
+        values = [cairn.get(each), *cairn.list(each), *cairn.txn([{"get": {"name": each}}]).results]
+        assert [(value.lock, value.type) for value in values] == [marks] * 3
+        assert [(change.lock, change.value_type) for change in (*cairn.history(each), *cairn.changes(each))] == [marks] * 2
+        with cairn.watch(each) as updates:
+            assert next(updates).lock == marks[0]
+    cairn.update(job, "2", keep_expiry=True, lock=False)
+    assert (cairn.get(job).lock, cairn.get(job).type) == (False, None)
+    raises(TypeError, cairn.set, job, "3", lock=0)
+    raises(ValueError, cairn.set, job, "3", type="number")
+
+
+def test_plans_skip_locks_and_elections_but_not_other_ttls(cluster, name):
+    ready(cluster)
+    cairn, (a, b) = connect(cluster.nodes), (f"{name}/{folder}/" for folder in "ab")
+    index = cairn.set(a + "promo", "on", ttl="1m").index
+    with cairn.lock(a + "job", ttl="1m") as lock, cairn.elect(a + "primary", "me", ttl="1m"):
+        cairn.renew(a + "job", "2m", lock.index)
+        assert [each.reason for each in cairn.copy(a, b, restore_ttls=False).skipped] == ["lock", "lock", "temporary"]
+        assert [each.name for each in cairn.copy(a, b).changes] == [b + "promo"]
+    for plan in (cairn.undo(index, restore_ttls=False), cairn.revert(name=a + "promo", to=index - 1, restore_ttls=False),
+                 cairn.rename(a + "promo", a + "other", restore_ttls=False)):
+        assert [each.reason for each in plan.skipped] == ["temporary"]
+    assert [each.type for each in cairn.undo(index).changes] == ["deleted"]
+
+
+def test_a_transaction_moves_a_value(cluster, name):
+    ready(cluster)
+    cairn, a, b = connect(cluster.nodes), f"{name}/a\udcff", f"{name}/b\udcfe"
+    cairn.set(a, "1")
+    target = cairn.set(b, "old").index
+    assert failure(cairn.txn, [{"move": {"from": a, "to": b}}]).status == 412
+    done = cairn.txn([{"move": {"from": a, "to": b, "index": target}}])
+    assert (done.results, cairn.get(a), cairn.get(b).value) == ([done.index], None, "1")
+    assert (next(cairn.history(a)).moved_to, next(cairn.history(b)).moved_from) == (b, a)
+    assert {(each.moved_from, each.moved_to) for each in cairn.changes(name, since=target)} == {(a, None), (None, b)}
+    plan = cairn.undo(done.index, names=[b], dry_run=True)
+    assert {(each.moved_from, each.moved_to) for each in plan.changes} == {(b, None), (None, a)}
+
+
 def test_wrong_arguments_of_plans():
     cairn = connect(f"127.0.0.1:{harness.free_port()}")
     for wrong in (True, 1.5, b"12", [None], range(3, 3), range(1, 9, 2)):
         raises((TypeError, ValueError), cairn.undo, wrong)
-    for wrong in ({"names": "a"}, {"dry_run": "no"}, {"planned_at": "7"}, {"overwrite": 1}):
+    for wrong in ({"names": "a"}, {"dry_run": "no"}, {"planned_at": "7"}, {"overwrite": 1}, {"restore_ttls": None}):
         raises(TypeError, cairn.copy, "a", "b", **wrong)
 
 

@@ -1,6 +1,7 @@
 // The history of changes (/v1/changes), and moments in it. Pure functions.
 import { withQuery, type Request } from "./requests.js";
-import { decodeValue, expiryOf, parseDuration, type Bytes, type Expiry, type JsonBytes } from "./values.js";
+import { attributesOf, decodeValue, expiryOf, parseDuration, withMarks } from "./values.js";
+import type { Bytes, ChangeMarks, Expiry, JsonBytes, JsonMarks, ValueMarks } from "./values.js";
 
 /** An index, a time, or text: an RFC 3339 time, or a duration such as "10m" for so long ago. */
 export type Moment = number | Date | string;
@@ -16,7 +17,7 @@ export interface ChangeFilter {
   by?: string | undefined;
 }
 
-export interface PastChange extends Expiry {
+export interface PastChange extends Expiry, ChangeMarks {
   type: "created" | "updated" | "deleted";
   name: string;
   /** A deletion has the deleted value. */
@@ -36,7 +37,7 @@ export interface PastChange extends Expiry {
   /** With `expiryChanged`: the index that the value keeps. */
   valueIndex?: number;
   /** The value that was replaced or deleted. */
-  previous?: { value: Bytes; index: number } & Expiry;
+  previous?: { value: Bytes; index: number } & Expiry & ValueMarks;
 }
 
 export interface ChangesPage {
@@ -50,8 +51,8 @@ export interface ChangesPage {
   hidden?: number;
 }
 
-interface WireChange extends Omit<PastChange, "value" | "previous" | "expiryChanged" | "valueIndex">, JsonBytes {
-  prev_value?: JsonBytes & Expiry & { index: number };
+interface WireChange extends Omit<PastChange, "value" | "previous" | "expiryChanged" | "valueIndex">, JsonBytes, JsonMarks {
+  prev_value?: JsonBytes & Expiry & ValueMarks & { index: number };
   expiry_changed?: boolean;
   value_index?: number;
 }
@@ -76,14 +77,15 @@ export function changesRequest(
 }
 
 function pastChangeOf(wire: WireChange): PastChange {
-  const { type, name, index, time, by, comment, expired, prev_value } = wire;
-  const change: PastChange = { type, name, value: decodeValue(wire) ?? "", index, time, ...expiryOf(wire) };
+  const { type, name, index, time, by, comment, expired, prev_value, lock, value_type, moved_from, moved_to } = wire;
+  const marks = withMarks({ lock, value_type, moved_from, moved_to });
+  const change: PastChange = { type, name, value: decodeValue(wire) ?? "", index, time, ...expiryOf(wire), ...marks };
   if (by !== undefined) change.by = by;
   if (comment !== undefined) change.comment = comment;
   if (expired) change.expired = true;
   if (wire.expiry_changed) change.expiryChanged = true;
   if (wire.value_index !== undefined) change.valueIndex = wire.value_index;
-  if (prev_value) change.previous = { value: decodeValue(prev_value) ?? "", index: prev_value.index, ...expiryOf(prev_value) };
+  if (prev_value) change.previous = { value: decodeValue(prev_value) ?? "", index: prev_value.index, ...attributesOf(prev_value) };
   return change;
 }
 

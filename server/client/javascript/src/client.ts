@@ -65,7 +65,18 @@ import { objectWith, readJsonOrBytes } from "./responses.js";
 import { createStoreRequest, deleteStoreRequest, storeOf, updateStoreRequest, type StoreInfo, type StoreSettings } from "./stores.js";
 import { changeOf, follow, Watched, type Change, type Update } from "./stream.js";
 import { Subscription } from "./subscription.js";
-import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes, type Value } from "./values.js";
+import {
+  attributesOf,
+  decodeValue,
+  withMarks,
+  type Bytes,
+  type Expiry,
+  type JsonBytes,
+  type JsonMarks,
+  type Moved,
+  type Value,
+  type ValueMarks,
+} from "./values.js";
 
 export interface ReadOptions extends CallOptions {
   consistency?: Consistency | undefined;
@@ -88,7 +99,7 @@ export interface Written {
 }
 
 /** What an operation of a transaction did: see "Transactions" in the HTTP API. */
-export interface OperationResult extends Expiry {
+export interface OperationResult extends Expiry, ValueMarks {
   index?: number;
   /** Of a get; null: the value doesn't exist. */
   value?: Bytes | null;
@@ -102,7 +113,7 @@ export interface TransactionResult {
   results: OperationResult[];
 }
 
-export interface Version {
+export interface Version extends ValueMarks, Moved {
   /** Null: deleted. */
   value: Bytes | null;
   index: number;
@@ -141,13 +152,13 @@ export interface Grant {
   max_bytes?: number;
 }
 
-type Wire = JsonBytes & Expiry & { name: string; index: number };
+type Wire = JsonBytes & Expiry & ValueMarks & { name: string; index: number };
 type WirePrevious = { prev_value?: JsonBytes & { index: number } };
 
 const page_max = 1000;
 
 function valueOf(wire: Wire): Value {
-  return { name: wire.name, value: decodeValue(wire) ?? "", index: wire.index, ...expiryOf(wire) };
+  return { name: wire.name, value: decodeValue(wire) ?? "", index: wire.index, ...attributesOf(wire) };
 }
 
 function previousOf({ prev_value }: WirePrevious): { previous?: { value: Bytes; index: number } } {
@@ -318,12 +329,12 @@ export class BaseClient {
     while (true) {
       const path = withQuery(namePath("/v1/history/", name), { consistency, after });
       const page = (await this.nodes.ask({ method: "GET", path }, "harmless", options)) as {
-        versions: (Omit<Version, "value"> & JsonBytes & { deleted?: boolean })[];
+        versions: (Omit<Version, "value"> & JsonBytes & JsonMarks & { deleted?: boolean })[];
         next?: number;
         truncated?: boolean;
       };
       for (const { value, value_base64, deleted: _, ...rest } of page.versions) {
-        versions.push({ ...rest, value: decodeValue({ value, value_base64 }) });
+        versions.push({ ...withMarks(rest), value: decodeValue({ value, value_base64 }) });
       }
       if (page.next === undefined) return { versions, truncated: page.truncated === true };
       after = page.next;

@@ -6,7 +6,7 @@ import { elect, lock, type ElectOptions, type HeldLock, type LockOptions, type W
 import { binaryOf } from "./names.js";
 import type { CallOptions, ConnectOptions } from "./nodes.js";
 import { call_rules, checkedDeleteOptions, checkedOperations, elect_rules, lock_rules, type DeleteOptions, type WriteOptions } from "./options.js";
-import { copy_rules, revert_rules, some_indexes, undo_rules } from "./plan_options.js";
+import { copy_rules, plan_rules, revert_rules, some_indexes } from "./plan_options.js";
 import { sendPlan, type CopyOptions, type Indexes, type Plan, type RevertOptions, type UndoOptions } from "./plans.js";
 import type { Operation, TransactionOptions } from "./requests.js";
 import type { Value } from "./values.js";
@@ -54,7 +54,7 @@ export class Client extends BaseClient {
   /** Takes back the writes at these indexes, in one transaction. A newer change of one of their values is a conflict. */
   async undo(indexes: Indexes | readonly Indexes[], given: UndoOptions = {}): Promise<Plan> {
     check("undo()", "the indexes", indexes, some_indexes);
-    return sendPlan(this.nodes, { action: "undo", indexes: [indexes].flat(), ...checkedOptions("undo()", given, undo_rules) });
+    return sendPlan(this.nodes, { action: "undo", indexes: [indexes].flat(), ...checkedOptions("undo()", given, plan_rules) });
   }
 
   /** Makes the values of `prefix` or `name` what they were at the moment `to`, in one transaction. */

@@ -50,7 +50,7 @@ export interface FailedCondition {
 
 export interface Conflict {
   name: string;
-  /** Such as `changed` or `exists`. */
+  /** Such as `changed`, `exists` or `only_copy`. */
   reason: string;
   /** A phrase for people that follows the name. */
   detail: string;

@@ -25,4 +25,4 @@ export type { CopyOptions, Indexes, Plan, PlanEntry, PlannedChange, PlanOptions,
 export type { Consistency, Operation, Request, SetOptions, TransactionOptions } from "./requests.js";
 export type { StoreInfo, StoreMove, StoreSettings } from "./stores.js";
 export type { Change, Update } from "./stream.js";
-export type { Bytes, Expiry, Value } from "./values.js";
+export type { Bytes, ChangeMarks, Expiry, Moved, Value, ValueMarks, ValueType } from "./values.js";

@@ -58,7 +58,7 @@ export function percentDecode(text: string): string {
 
 type Members = Record<string, unknown>;
 
-const name_members = ["name", "lease", "prefix", "next"];
+const name_members = ["name", "lease", "prefix", "next", "from", "to", "moved_from", "moved_to"];
 const base64_member = new RegExp(`"(${name_members.join("|")}|folders)_base64"`);
 
 function isObject(value: unknown): value is Members {

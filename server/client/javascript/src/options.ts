@@ -45,7 +45,8 @@ export const read_rules = { consistency: oneOf("linearizable", "lease", "local")
 export const get_rules = { at: a_moment, ...read_rules };
 export const list_rules = { search: a_text, ...get_rules };
 export const changes_rules = { prefix: a_name, since: a_moment, until: a_moment, by: a_text, ...read_rules };
-const put_rules = { ttl: a_duration, lease: a_name, keepExpiry: a_boolean, index: an_index, create: a_boolean };
+const mark_rules = { lock: a_boolean, type: oneOf("string", "other") };
+const put_rules = { ttl: a_duration, lease: a_name, keepExpiry: a_boolean, index: an_index, create: a_boolean, ...mark_rules };
 export const set_rules = { ...put_rules, index: either(an_index, oneOf("*")), ...write_rules };
 export const watch_rules = { prefix: a_boolean, onSynced: a_function, onConnection: a_function, ...call_rules };
 export const events_rules = { cursor: a_string, cluster: a_string, ...watch_rules };
@@ -63,7 +64,7 @@ export function checkCombination(where: string, { ttl, lease, keepExpiry, index,
 
 type Members = Record<string, unknown>;
 
-const content_members = ["value", "expire", "lease"];
+const content_members = ["value", "expire", "lease", "lock", "type"];
 
 /** A result of get() can be the condition for deleting that value: its index stands for its content. */
 function isRead(given: Partial<Value> | null, name: unknown): boolean {
@@ -84,20 +85,21 @@ const operation_rules: Record<string, Record<string, Rule>> = {
   delete: { name: a_name, index: an_index },
   check: { name: a_name, index: either(an_index, oneOf(0)) },
   get: { name: a_name },
+  move: { from: a_name, to: a_name, index: an_index },
 };
-const kind_rules = { put: an_object, delete: an_object, check: an_object, get: an_object };
+const kind_rules = { put: an_object, delete: an_object, check: an_object, get: an_object, move: an_object };
 
 function checkedOperation(given: unknown, position: number): Operation {
   const at = `txn(), operation ${position}`;
   check("txn()", `operation ${position}`, given, an_object);
   const [first, ...others] = Object.entries(checkedOptions(at, given as Record<string, Members>, kind_rules));
-  if (!first || others.length > 0) throw new ArgumentError(`${at}: give exactly one of put, delete, check and get`);
+  if (!first || others.length > 0) throw new ArgumentError(`${at}: give exactly one of put, delete, check, get and move`);
   const [kind, content] = first;
   const where = `${at} (${kind})`;
   const rules = operation_rules[kind] ?? {};
   const wanted = kind === "delete" && isRead(content, content.name) ? without(content, content_members) : content;
   const members = checkedOptions<Members>(where, wanted, rules);
-  check(where, "name", members.name, a_name);
+  for (const member of kind === "move" ? ["from", "to"] : ["name"]) check(where, member, members[member], a_name);
   if (kind === "check") check(where, "index", members.index, rules.index as Rule);
   if (kind === "put") {
     check(where, "value", members.value, a_value);

@@ -9,7 +9,6 @@ const an_index_or_range: Rule = {
 
 export const some_indexes = either(an_index_or_range, arrayOf(an_index_or_range));
 
-const plan_rules = { dryRun: a_boolean, names: arrayOf(a_name), plannedAt: an_index, skipConflicts: a_boolean, ...write_rules };
-export const undo_rules = { restoreTtls: a_boolean, ...plan_rules };
+export const plan_rules = { dryRun: a_boolean, names: arrayOf(a_name), plannedAt: an_index, skipConflicts: a_boolean, restoreTtls: a_boolean, ...write_rules };
 export const revert_rules = { to: a_moment, prefix: a_name, name: a_name, all: a_boolean, ...plan_rules };
 export const copy_rules = { overwrite: a_boolean, prune: a_boolean, ...plan_rules };

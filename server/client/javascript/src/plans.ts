@@ -5,23 +5,23 @@ import { binaryOf, isText, nameOf } from "./names.js";
 import type { CallOptions, Nodes } from "./nodes.js";
 import { jsonRequest, type Commented } from "./requests.js";
 import { objectWith } from "./responses.js";
-import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes } from "./values.js";
+import { attributesOf, decodeValue, withMarks } from "./values.js";
+import type { Bytes, ChangeMarks, Expiry, JsonBytes, JsonMarks, ValueMarks } from "./values.js";
 
 export interface PlanOptions extends CallOptions, Commented {
   /** Writes nothing, and returns each entry with its content. */
   dryRun?: boolean | undefined;
-  /** Changes only these names. For a copy or a rename, give the source or the target. */
+  /** Changes only these names. For a copy or a rename, give the source or the target. In an undo, one half of a move selects both. */
   names?: readonly string[] | undefined;
   /** The `index` of a dry run. Fails with status 412 if one of that plan's values has changed since. */
   plannedAt?: number | undefined;
   /** Skips the names that have a conflict. Without it, a conflict fails with status 409. */
   skipConflicts?: boolean | undefined;
-}
-
-export interface UndoOptions extends PlanOptions {
-  /** Also takes back values with a TTL, unless they look like locks. */
+  /** False: leaves values with a TTL alone. By default, they are written with their time of expiry. */
   restoreTtls?: boolean | undefined;
 }
+
+export type UndoOptions = PlanOptions;
 
 export interface RevertOptions extends PlanOptions {
   to: Moment;
@@ -46,13 +46,13 @@ export type PlanRequest =
   | ({ action: "revert" } & RevertOptions)
   | ({ action: "copy" | "rename"; from: string; to: string } & CopyOptions);
 
-/** Only a dry run has `value`, `expire`, `lease`, `previous` and `sourceIndex`. */
-export interface PlanEntry extends Expiry {
+/** Only a dry run has `value`, `expire`, `lease`, `lock`, `valueType`, `previous` and `sourceIndex`. */
+export interface PlanEntry extends Expiry, ChangeMarks {
   name: string;
   /** The wanted content. Missing: no value. */
   value?: Bytes;
   /** What the name has at the plan's moment. Missing: no value. */
-  previous?: { value: Bytes; index: number } & Expiry;
+  previous?: { value: Bytes; index: number } & Expiry & ValueMarks;
   /** The name that is copied or renamed to this one. */
   source?: string;
   sourceIndex?: number;
@@ -65,9 +65,9 @@ export interface PlannedChange extends PlanEntry {
 }
 
 export interface Skipped extends PlanEntry {
-  /** Such as `unchanged` or `temporary`. */
+  /** Such as `unchanged`, `lock`, `lease` or `expired`. */
   reason: string;
-  /** A phrase for people that follows the name, such as "has an expiry". */
+  /** A phrase for people that follows the name, such as "is a lock". */
   detail: string;
 }
 
@@ -86,8 +86,8 @@ export interface Plan {
   truncated?: boolean;
 }
 
-interface WireEntry extends JsonBytes {
-  prev_value?: JsonBytes & Expiry & { index: number };
+interface WireEntry extends JsonBytes, JsonMarks {
+  prev_value?: JsonBytes & Expiry & ValueMarks & { index: number };
   source_base64?: string;
   target_base64?: string;
   source_index?: number;
@@ -102,16 +102,14 @@ function nameMember(member: string, name: string | undefined): object {
 }
 
 function ownMembers(request: PlanRequest): object {
-  if (request.action === "undo") return { indexes: request.indexes, restore_ttls: request.restoreTtls };
-  if (request.action !== "revert") {
-    return { ...nameMember("from", request.from), ...nameMember("to", request.to), overwrite: request.overwrite, prune: request.prune };
-  }
+  if (request.action === "undo") return { indexes: request.indexes };
+  if (request.action !== "revert") return { from: request.from, to: request.to, overwrite: request.overwrite, prune: request.prune };
   const { prefix, name, all, to } = request;
   return { prefix, name, all, to: typeof to === "number" ? to : momentText(to) };
 }
 
 function bodyOf(request: PlanRequest): object {
-  const { dryRun, names, plannedAt, skipConflicts, comment } = request;
+  const { dryRun, names, plannedAt, skipConflicts, restoreTtls, comment } = request;
   const binary_names = names?.filter((name) => !isText(name)).map(base64Of);
   return {
     ...ownMembers(request),
@@ -120,6 +118,7 @@ function bodyOf(request: PlanRequest): object {
     names_base64: binary_names?.length ? binary_names : undefined,
     planned_at: plannedAt,
     skip_conflicts: skipConflicts,
+    restore_ttls: restoreTtls,
     comment: comment || undefined,
   };
 }
@@ -128,9 +127,9 @@ function entryOf<Entry extends PlanEntry>(wire: WireEntry): Entry {
   const { value, value_base64, prev_value, source_base64, target_base64, source_index, ...rest } = wire;
   const wanted = decodeValue({ value, value_base64 });
   return {
-    ...rest,
+    ...withMarks(rest),
     ...(wanted !== null && { value: wanted }),
-    ...(prev_value && { previous: { value: decodeValue(prev_value) ?? "", index: prev_value.index, ...expiryOf(prev_value) } }),
+    ...(prev_value && { previous: { value: decodeValue(prev_value) ?? "", index: prev_value.index, ...attributesOf(prev_value) } }),
     ...(source_base64 !== undefined && { source: nameOf(atob(source_base64)) }),
     ...(target_base64 !== undefined && { target: nameOf(atob(target_base64)) }),
     ...(source_index !== undefined && { sourceIndex: source_index }),

@@ -1,6 +1,6 @@
 // The requests that a client sends (server/docs/http.md). Pure functions.
 import { binaryOf, isText, percentEncode, toJson } from "./names.js";
-import { encodeValue, type Bytes, type Expiry, type JsonBytes } from "./values.js";
+import { encodeValue, type Bytes, type Expiry, type JsonBytes, type ValueType } from "./values.js";
 
 export interface Request {
   method: "GET" | "PUT" | "POST" | "PATCH" | "DELETE";
@@ -31,6 +31,10 @@ export interface SetOptions {
   index?: number | "*" | undefined;
   /** Fails with status 412 if the value exists. */
   create?: boolean | undefined;
+  /** By default, `create` with a TTL or a lease makes a lock, and `index` or `keepExpiry` keeps the mark. False: a setting. */
+  lock?: boolean | undefined;
+  /** For `cairn export`. A write without it clears the type. */
+  type?: ValueType | undefined;
 }
 
 /** linearizable (default): the latest value. local: what the node knows, which may be old. */
@@ -41,7 +45,9 @@ export type Operation =
   | { delete: { name: string; index?: number | undefined } }
   /** Index 0: the value doesn't exist. */
   | { check: { name: string; index: number } }
-  | { get: { name: string } };
+  | { get: { name: string } }
+  /** `to` must not exist, or else must have `index`. */
+  | { move: { from: string; to: string; index?: number | undefined } };
 
 const path_name_bytes_max = 512;
 
@@ -90,13 +96,13 @@ export function getRequest(name: string, consistency?: Consistency, at?: string)
   return { method: "GET", path: withQuery(namePath("/v1/values/", name), { consistency, at }) };
 }
 
-function expiryMembers({ ttl, lease, keepExpiry }: SetOptions): object {
-  return { ttl, lease, keep_expiry: keepExpiry || undefined };
+function putMembers({ ttl, lease, keepExpiry, lock, type }: SetOptions): object {
+  return { ttl, lease, keep_expiry: keepExpiry || undefined, lock, type };
 }
 
 export function setRequest(name: string, value: Bytes, options: SetOptions & Commented = {}): Request {
   const { index, create, comment } = options;
-  const body = { ...encodeValue(value), ...expiryMembers(options), comment: comment || undefined };
+  const body = { ...encodeValue(value), ...putMembers(options), comment: comment || undefined };
   const request = jsonRequest("PUT", namePath("/v1/values/", name), body);
   if (create) request.headers = { ...request.headers, "If-None-Match": "*" };
   return withCondition(request, index);
@@ -118,10 +124,12 @@ export function transactionRequest(operations: readonly Operation[], { comment, 
   const encoded = operations.map((operation) => {
     if ("put" in operation) {
       const { name, value, index, create } = operation.put;
-      return { put: { name, ...encodeValue(value), prev_index: index, create, ...expiryMembers(operation.put) } };
+      return { put: { name, ...encodeValue(value), prev_index: index, create, ...putMembers(operation.put) } };
     }
     if ("delete" in operation) return { delete: { name: operation.delete.name, prev_index: operation.delete.index } };
-    return operation;
+    if (!("move" in operation)) return operation;
+    const { from, to, index } = operation.move;
+    return { move: { from, to, prev_index: index } };
   });
   return jsonRequest("POST", "/v1/txn", { operations: encoded, comment: comment || undefined, prev_values: prevValues === false ? false : undefined });
 }
@@ -140,6 +148,7 @@ export interface StreamMessage extends JsonBytes, Expiry {
   cluster?: string;
   name?: string;
   index?: number;
+  lock?: boolean;
   expired?: boolean;
   deleted_index?: number;
   more?: boolean;

@@ -106,6 +106,8 @@ export interface Update extends Expiry {
   /** Null: the value doesn't exist, was deleted or has expired. */
   value: Bytes | null;
   index: number;
+  /** The value is a lock. */
+  lock?: boolean;
   /** With `prefix`: the folder is incomplete until an update without this, or until `onSynced`. */
   more?: boolean;
 }
@@ -148,7 +150,7 @@ export class Watched {
     if (value === null && this.prefix) this.known.delete(name);
     else this.known.set(name, now);
     const more = message.more || (this.prefix && message.cursor === before_everything);
-    return [{ name, value, index, ...expiryOf(message), ...(more ? { more } : {}) }];
+    return [{ name, value, index, ...expiryOf(message), ...(message.lock && { lock: true }), ...(more ? { more } : {}) }];
   }
 }
 
@@ -161,6 +163,8 @@ export interface Change extends Expiry {
   value: Bytes | null;
   /** Of the change. */
   index: number;
+  /** The value is a lock. */
+  lock?: boolean;
   /** A TTL ended the value. */
   expired?: boolean;
   /** Further changes of the same transaction follow. */
@@ -178,6 +182,7 @@ export function changeOf(message: StreamMessage): Change | null {
   if (type === "subscribed" || type === "progress" || type === "synced") return null;
   const change: Change = { type, name, value: decodeValue(message), index: deleted_index ?? index, cursor };
   Object.assign(change, expiryOf(message));
+  if (message.lock) change.lock = true;
   if (message.cluster) change.cluster = message.cluster;
   if (message.more) change.more = true;
   if (expired) change.expired = true;

@@ -18,7 +18,53 @@ export function expiryOf({ expire, lease }: Expiry): Expiry {
   return { ...(expire === undefined ? {} : { expire }), ...(lease === undefined ? {} : { lease }) };
 }
 
-export interface Value extends Expiry {
+/** Whether the file that a value came from had a string, or something else such as a number. */
+export type ValueType = "string" | "other";
+
+/** What a value records about itself. */
+export interface ValueMarks {
+  /** It is a lock, which undo, revert, copy and rename leave alone. */
+  lock?: boolean;
+  type?: ValueType;
+}
+
+/** The members of Expiry and ValueMarks that are set. */
+export function attributesOf(wire: Expiry & ValueMarks): Expiry & ValueMarks {
+  return { ...expiryOf(wire), ...(wire.lock && { lock: true }), ...(wire.type && { type: wire.type }) };
+}
+
+/** The other name of a move. It is missing if the token can't read that name. */
+export interface Moved {
+  movedFrom?: string;
+  movedTo?: string;
+}
+
+/** In a change, `type` says what happened, so the value's type has another name. */
+export interface ChangeMarks extends Moved {
+  lock?: boolean;
+  valueType?: ValueType;
+}
+
+export interface JsonMarks {
+  lock?: boolean;
+  value_type?: ValueType;
+  moved_from?: string;
+  moved_to?: string;
+}
+
+/** `wire` with the members of ChangeMarks in place of those of JsonMarks. */
+export function withMarks<Wire extends JsonMarks>(wire: Wire): Omit<Wire, keyof JsonMarks> & ChangeMarks {
+  const { lock, value_type, moved_from, moved_to, ...rest } = wire;
+  return {
+    ...rest,
+    ...(lock && { lock }),
+    ...(value_type && { valueType: value_type }),
+    ...(moved_from && { movedFrom: moved_from }),
+    ...(moved_to && { movedTo: moved_to }),
+  };
+}
+
+export interface Value extends Expiry, ValueMarks {
   name: string;
   value: Bytes;
   /** Position of the last write in the replicated log. */

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Literal
 from urllib.parse import quote_from_bytes
 
-from ._values import Json
+from ._values import Json, ValueType
 
 Name = str | bytes
 Duration = float | timedelta | str
@@ -21,8 +21,9 @@ DURATION = re.compile(f"({_DURATION_PART})+")
 _UNFIT_FOR_PATH = re.compile(r"[\x00-\x1f\x7f-\x9f\udc80-\udcff]|(^|/)\.{0,2}(/|$)")
 # The required and the optional keys.
 _OPERATIONS: dict[str, tuple[list[str], list[str]]] = {
-    "put": (["name", "value"], ["ttl", "lease", "keep_expiry", "create", "index"]),
-    "delete": (["name"], ["index"]), "check": (["name", "index"], []), "get": (["name"], [])}
+    "put": (["name", "value"], ["ttl", "lease", "keep_expiry", "create", "index", "lock", "type"]),
+    "delete": (["name"], ["index"]), "check": (["name", "index"], []), "get": (["name"], []),
+    "move": (["from", "to"], ["index"])}
 
 
 def check_type(what: str, given: object, *types: type) -> None:
@@ -118,10 +119,17 @@ def comment_member(comment: str | None) -> Json:
 
 
 def put_body(value: str | bytes, ttl: Duration | None = None, lease: Name | None = None, keep_expiry: bool = False,
-             create: bool = False) -> Json:
+             create: bool = False, lock: bool | None = None, type: ValueType | None = None) -> Json:
     body = bytes_member("value", value) | ({} if lease is None else bytes_member("lease", lease))
     if ttl is not None:
         body["ttl"] = duration_text(seconds_of("ttl", ttl))
+    if lock is not None:
+        check_type("lock", lock, bool)
+        body["lock"] = lock
+    if type is not None:
+        if type not in ("string", "other"):
+            raise ValueError(f"type must be 'string' or 'other', not {type!r}")
+        body["type"] = type
     return body | flag_members(keep_expiry=keep_expiry, create=create)
 
 
@@ -134,7 +142,9 @@ def encode_operation(operation: Mapping[str, Mapping[str, Any]]) -> Json:
     fields, (required, optional) = dict(given), _OPERATIONS[kind]
     if not {*required} <= fields.keys() <= {*required, *optional}:
         raise TypeError(f"{kind} needs the keys {required} and may have {optional}, but has {list(fields)}")
-    body = bytes_member("name", fields.pop("name"))
+    body: Json = {}
+    for field in ("from", "to") if kind == "move" else ("name",):
+        body |= bytes_member(field, fields.pop(field))
     if kind == "check":
         body["index"] = _index(fields["index"], 0)
     elif "index" in fields:

@@ -11,7 +11,7 @@ from ._errors import CairnError, is_missing
 from ._nodes import Nodes, new_key
 from ._plans import Indexes, copy_members, encode_indexes, plan_options, request_plan
 from ._tenure import Tenure
-from ._values import Json, Plan, TransactionResult, Value, Written, decode_name, result_of, value_of
+from ._values import Json, Plan, TransactionResult, Value, ValueType, Written, decode_name, result_of, value_of
 
 
 def _only_reads(path: str, body: Json | bytes | None) -> bool:
@@ -50,19 +50,22 @@ class Calls:
         return await self._value(name, "GET", path, timeout, {})
 
     async def set(self, name: Name, value: str | bytes, *, ttl: Duration | None = None, lease: Name | None = None,
-                  keep_expiry: bool = False, create: bool = False, index: int | None = None, comment: str | None = None,
-                  timeout: Duration | None = None) -> Written:
-        """Raises ConflictError if the value doesn't have `index`, or if it exists although `create` is set."""
+                  keep_expiry: bool = False, create: bool = False, index: int | None = None, lock: bool | None = None,
+                  type: ValueType | None = None, comment: str | None = None, timeout: Duration | None = None) -> Written:
+        """Raises ConflictError if the value doesn't have `index`, or if it exists although `create` is set.
+
+        `create` with a TTL or a lease makes a lock, unless `lock` is False.
+        """
         if create and index is not None:
             raise ValueError("pass only one of create and index")
-        body = put_body(value, ttl, lease, keep_expiry, create) | comment_member(comment)
+        body = put_body(value, ttl, lease, keep_expiry, create, lock, type) | comment_member(comment)
         return await self._write(name, body, if_match(index), timeout)
 
     async def update(self, name: Name, value: str | bytes, *, ttl: Duration | None = None, lease: Name | None = None,
-                     keep_expiry: bool = False, index: int | None = None, comment: str | None = None,
-                     timeout: Duration | None = None) -> Written:
+                     keep_expiry: bool = False, index: int | None = None, lock: bool | None = None,
+                     type: ValueType | None = None, comment: str | None = None, timeout: Duration | None = None) -> Written:
         """Like set(), but raises ConflictError if there is no value."""
-        body = put_body(value, ttl, lease, keep_expiry) | comment_member(comment)
+        body = put_body(value, ttl, lease, keep_expiry, lock=lock, type=type) | comment_member(comment)
         return await self._write(name, body, if_match(index) or {"If-Match": "*"}, timeout)
 
     async def renew(self, name: Name, ttl: Duration, index: int, *, comment: str | None = None,
@@ -107,18 +110,19 @@ class Calls:
                 await tenure.on_deletion(deleted[tenure.raw_name], response["index"])
         return TransactionResult(response["index"], [*map(result_of, encoded, response["results"])])
 
-    async def undo(self, indexes: Indexes, *, restore_ttls: bool = False, dry_run: bool = False,
+    async def undo(self, indexes: Indexes, *, restore_ttls: bool = True, dry_run: bool = False,
                    names: Iterable[Name] | None = None, planned_at: int | None = None, skip_conflicts: bool = False,
                    comment: str | None = None, timeout: Duration | None = None) -> Plan:
         """Takes back the writes at these indexes. Raises ConflictError with `conflicts` if a value has changed again."""
-        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment) | flag_members(restore_ttls=restore_ttls)
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, restore_ttls, comment)
         return await request_plan(self._nodes, "undo", body | {"indexes": encode_indexes(indexes)}, timeout)
 
     async def revert(self, prefix: Name | None = None, *, to: Moment, name: Name | None = None, all: bool = False,
                      dry_run: bool = False, names: Iterable[Name] | None = None, planned_at: int | None = None,
-                     skip_conflicts: bool = False, comment: str | None = None, timeout: Duration | None = None) -> Plan:
+                     skip_conflicts: bool = False, restore_ttls: bool = True, comment: str | None = None,
+                     timeout: Duration | None = None) -> Plan:
         """Returns the values with a prefix, the value with a name, or all values to the moment `to`."""
-        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment) | flag_members(all=all)
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, restore_ttls, comment) | flag_members(all=all)
         for field, given in (("prefix", prefix), ("name", name)):
             if given is not None:
                 body |= bytes_member(field, given)
@@ -126,17 +130,17 @@ class Calls:
 
     async def copy(self, source: Name, target: Name, *, overwrite: bool = False, prune: bool = False, dry_run: bool = False,
                    names: Iterable[Name] | None = None, planned_at: int | None = None, skip_conflicts: bool = False,
-                   comment: str | None = None, timeout: Duration | None = None) -> Plan:
+                   restore_ttls: bool = True, comment: str | None = None, timeout: Duration | None = None) -> Plan:
         """Copies a value, or a folder if both names end with a slash. Without `overwrite`, it skips targets that differ."""
-        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment)
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, restore_ttls, comment)
         return await request_plan(self._nodes, "copy", body | copy_members(source, target, overwrite, prune), timeout)
 
     async def rename(self, source: Name, target: Name, *, overwrite: bool = False, prune: bool = False,
                      dry_run: bool = False, names: Iterable[Name] | None = None, planned_at: int | None = None,
-                     skip_conflicts: bool = False,
+                     skip_conflicts: bool = False, restore_ttls: bool = True,
                      comment: str | None = None, timeout: Duration | None = None) -> Plan:
         """Like copy(), but also deletes the source. Without `overwrite`, a target that differs raises ConflictError."""
-        body = plan_options(dry_run, names, planned_at, skip_conflicts, comment)
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, restore_ttls, comment)
         return await request_plan(self._nodes, "rename", body | copy_members(source, target, overwrite, prune), timeout)
 
     async def request(self, method: str, path: str, body: Json | bytes | None = None, *,

@@ -75,7 +75,8 @@ class Listings:
     def history(self, name: Name, *, timeout: Duration | None = None) -> Pages[Change]:
         """Iterates over the latest versions, newest first. A deletion has the value None."""
         return Pages(self._nodes, timeout, _history_paths(name), "versions",
-                     lambda item: change_of(item | {"type": "value", "name": bytes_of("name", name)}))
+                     lambda item: change_of(item | {"type": "value", "value_type": item.get("type"),
+                                                    "name": bytes_of("name", name)}))
 
     def changes(self, prefix: Name = "", *, since: Moment | None = None, until: Moment | None = None,
                 by: str | None = None, timeout: Duration | None = None) -> Pages[Change]:

@@ -27,9 +27,12 @@ def copy_members(source: Name, target: Name, overwrite: bool, prune: bool) -> Js
 
 
 def plan_options(dry_run: bool, names: Iterable[Name] | None, planned_at: int | None, skip_conflicts: bool,
-                 comment: str | None) -> Json:
+                 restore_ttls: bool, comment: str | None) -> Json:
+    check_type("restore_ttls", restore_ttls, bool)
     check_type("planned_at", planned_at, int, type(None))
     body = flag_members(dry_run=dry_run, skip_conflicts=skip_conflicts) | comment_member(comment)
+    if not restore_ttls:
+        body["restore_ttls"] = False
     if planned_at is not None:
         body["planned_at"] = planned_at
     if isinstance(names, (str, bytes)):

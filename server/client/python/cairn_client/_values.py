@@ -3,19 +3,25 @@ import base64
 import json
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, Literal
 
 Json = dict[str, Any]
+ValueType = Literal["string", "other"]
 
 
 @dataclass(frozen=True, slots=True)
 class Value:
-    """One version of a value. `value` is text, or bytes if it isn't valid UTF-8."""
+    """One version of a value. `value` is text, or bytes if it isn't valid UTF-8.
+
+    `type` says whether the file that it came from had a string or something else.
+    """
     name: str
     value: str | bytes
     index: int
     expire: datetime | None = None
     lease: str | None = None
+    lock: bool = False
+    type: ValueType | None = None
 
     @property
     def data(self) -> bytes:
@@ -45,6 +51,10 @@ class Change:
     by: str | None = None
     cluster: str | None = None
     comment: str | None = None
+    lock: bool = False
+    value_type: ValueType | None = None
+    moved_from: str | None = None
+    moved_to: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +66,7 @@ class Written:
 
 @dataclass(frozen=True, slots=True)
 class TransactionResult:
-    """`results` has a Value or None for each get, an index for each put, a bool for each delete, and None for checks."""
+    """`results` has a Value or None for each get, an index for a put or move, a bool for a delete, and None for checks."""
     index: int
     results: list[Any]
 
@@ -83,6 +93,10 @@ class PlanEntry:
     time: datetime | None = None
     by: str | None = None
     comment: str | None = None
+    lock: bool = False
+    value_type: ValueType | None = None
+    moved_from: str | None = None
+    moved_to: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +144,12 @@ def _time(text: str | None) -> datetime | None:
 
 def value_of(item: Json, name: str = "") -> Value:
     return Value(name or decode_name(item), decode(item) or "", item["index"], _time(item.get("expire")),
-                 decode_name(item, "lease") or None)
+                 decode_name(item, "lease") or None, item.get("lock", False), item.get("type"))
+
+
+def _marks_of(item: Json) -> Json:
+    return {"lock": item.get("lock", False), "value_type": item.get("value_type"),
+            "moved_from": decode_name(item, "moved_from") or None, "moved_to": decode_name(item, "moved_to") or None}
 
 
 def change_of(item: Json) -> Change:
@@ -138,7 +157,8 @@ def change_of(item: Json) -> Change:
     return Change(item["type"], name, decode(item), item.get("deleted_index", item.get("index", 0)),
                   value_of(previous, name) if previous else None, _time(item.get("expire")),
                   decode_name(item, "lease") or None, item.get("expired", False), item.get("more", False),
-                  item.get("cursor"), _time(item.get("time")), item.get("by"), item.get("cluster"), item.get("comment"))
+                  item.get("cursor"), _time(item.get("time")), item.get("by"), item.get("cluster"), item.get("comment"),
+                  **_marks_of(item))
 
 
 def entry_of(item: Json) -> PlanEntry:
@@ -147,7 +167,7 @@ def entry_of(item: Json) -> PlanEntry:
                      value_of(previous, name) if previous else None, _time(item.get("expire")),
                      decode_name(item, "lease") or None, decode_name(item, "source") or None, item.get("source_index"),
                      decode_name(item, "target") or None, item.get("index"), _time(item.get("time")), item.get("by"),
-                     item.get("comment"))
+                     item.get("comment"), **_marks_of(item))
 
 
 def plan_of(pages: list[Json]) -> Plan:
