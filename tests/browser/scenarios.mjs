@@ -50,6 +50,7 @@ import "./scenarios_lists.mjs";
 import "./scenarios_live.mjs";
 import "./scenarios_locks.mjs";
 import "./scenarios_manual.mjs";
+import "./scenarios_marks.mjs";
 import "./scenarios_merge.mjs";
 import "./scenarios_names.mjs";
 import "./scenarios_openfeature.mjs";

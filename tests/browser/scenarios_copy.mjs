@@ -49,7 +49,7 @@ quickScenario("copy: a folder is compared, what is ticked is applied, and one un
   const prod = { "prod/same": "1", "prod/host": "db-1", "prod/password": "hunter1", "prod/url": "redis://u:hunter4@a", "prod/kept": "old", "prod/old": "x", "prod/older": "y" };
   const { client, page, close } = await prepare(browser, { ...stage, ...prod, "stage/\udcff": new Uint8Array([0, 255]) }, "#/values?prefix=stage/", { bypassCSP: true });
   await client.set("stage/offer", "sale", { ttl: "1h" });
-  await client.set("stage/lock", "me", { ttl: "4m" });
+  await client.set("stage/lock", "me", { ttl: "4m", create: true });
   await client.set("stage/lease", "");
   await client.set("stage/tied", "", { lease: "stage/lease" });
   const before = await contents(client);

@@ -122,28 +122,17 @@ scenario("expiry: a new TTL keeps the lease, which only its checkbox removes", a
   await close();
 });
 
-scenario("expiry: a deleted value becomes permanent only if it was, or after a question", async (browser) => {
+scenario("expiry: a deleted value gets its old expiry, or else the person chooses one", async (browser) => {
   const { cairn, page, close, show, stored } = await begin(browser);
-  const restore = async (name, options, remove = () => cairn.delete(name)) => {
+  const restore = async (name, options) => {
     await cairn.set(name, "old", options);
-    await remove();
+    await cairn.delete(name);
     await show(name);
     await button(page, "Restore").click();
   };
   await restore("ttl", { ttl: "1h" });
-  await question(page).getByText("This value had a TTL").waitFor();
-  await checkAccess(page, "the question");
-  await page.keyboard.press("Escape");
-  await button(page, "Restore").click();
-  equal(await cairn.get("ttl"), null, "after Escape");
-  await question(page).getByLabel("TTL").fill("2h");
-  await page.keyboard.press("Enter");
-  equal(hoursLeft(await stored("ttl", "old")), 2, "the new TTL");
-  await restore("expired", { ttl: "1ms" }, () => until("it expires", async () => (await cairn.history("expired")).versions[0].expired));
-  await button(page, "Make permanent").click();
-  equal((await stored("expired", "old")).expire, undefined, "permanent");
+  equal(hoursLeft(await stored("ttl", "old")), 1, "the old expiry");
   await restore("tied", { lease: "session" });
-  await question(page).getByRole("button", { name: "Restore" }).click();
   equal((await stored("tied", "old")).lease, "session", "tied again");
   // The same from the editor, when the value goes with its lease.
   await field(page).fill("typed");
@@ -151,12 +140,19 @@ scenario("expiry: a deleted value becomes permanent only if it was, or after a q
   await button(page, "Save").click();
   await button(page, "Create again from your version").click();
   await question(page).getByText("session, which no longer exists").waitFor();
+  await checkAccess(page, "the question");
+  await page.keyboard.press("Escape");
+  await button(page, "Create again from your version").click();
+  equal(await cairn.get("tied"), null, "after Escape");
   await question(page).getByLabel("TTL").fill("3h");
   await page.keyboard.press("Enter");
-  equal(hoursLeft(await stored("tied", "typed")), 3, "created again");
-  await page.route(/[?&]at(_index)?=/, (route) => route.fulfill({ status: 410, body: "{}" }));
+  const again = await stored("tied", "typed");
+  same([hoursLeft(again), again.lock], [3, undefined], "created again");
+  await page.route(/\/v1\/revert/, (route) => route.fulfill({ status: 410, body: "{}" }));
   await restore("long-ago", {});
   await question(page).getByText("may have had a TTL or a lease").waitFor();
+  await button(page, "Make permanent").click();
+  equal((await stored("long-ago", "old")).expire, undefined, "permanent");
   await close();
 });
 

@@ -37,14 +37,15 @@ scenario("flags: a switch and its Undo keep TTL, lease and white space, and over
   await message(page, "beta is now False.");
   await page.reload();
   await button(page, "Undo").click();
-  await message(page, "beta is True again.");
+  await message(page, "Undid 1 change");
   same(await stored(), before, "after Undo");
 
   await flag(page, "beta", true).click();
   await message(page, "beta is now False.");
   await client.set("beta", "FALSE");
   await page.keyboard.press("Control+z");
-  await message(page, "Nothing was overwritten.");
+  await page.getByRole("dialog").getByText("beta has changed since.").waitFor();
+  await button(page, "Cancel").click();
   await row(page, /FALSE/).waitFor();
 
   const held = [];

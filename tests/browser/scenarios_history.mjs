@@ -132,7 +132,7 @@ quickScenario("history: a transaction is found by name, time and token, and undo
     { put: { name: "shop/host", value: "db-2" } },
     { delete: { name: odd_name } },
     { put: { name: "shop/new", value: "1" } },
-    { put: { name: "shop/lock", value: "me", ttl: "1h" } },
+    { put: { name: "shop/lock", value: "me", ttl: "1h", create: true } },
   ]);
   await admin.set("other", "1");
   const { page, close } = await open(browser, cluster, "#/events", { bypassCSP: true });

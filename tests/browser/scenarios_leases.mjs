@@ -9,6 +9,8 @@ const dialog = (page) => page.getByRole("dialog");
 const rowOf = (page, name) => page.locator(".virtual-row", { has: page.locator(`.cell-name[title="${name}"]`) });
 const exists = async (base, name) => (await fetch(`${base}/v1/values/?name=${name}`)).ok;
 
+const as_lock = { ttl: "1h", create: true };
+
 async function send(base, method, path, body, token) {
   const headers = { "Content-Type": "application/json", ...(token ? { Authorization: `Bearer ${token}` } : {}) };
   const response = await fetch(`${base}${path}`, { method, headers, body: JSON.stringify(body) });
@@ -20,7 +22,7 @@ const putAll = (base, puts, token) => send(base, "POST", "/v1/txn", { operations
 
 async function putSession(base, id, token) {
   const lease = `sessions/${id}`;
-  await putAll(base, [{ name: lease, value: "10.0.0.9", ttl: "1h" }], token);
+  await putAll(base, [{ name: lease, value: "10.0.0.9", ...as_lock }], token);
   await putAll(base, ["services", "workers"].map((kind) => ({ name: `${kind}/${id}`, value: "10.0.0.9:80", lease })), token);
 }
 
@@ -38,7 +40,7 @@ scenario("locks: countdowns follow renewals and the cluster's clock, in lists an
   const { page, close } = await open(browser, cluster, "#/values?name=lock");
   await page.getByText("No values yet.").waitFor();
   await page.clock.setSystemTime(Date.now() + 3_600_000);
-  await put(cluster.base, "lock", "host pid 7", { ttl: `${6 * slowness}s` });
+  await put(cluster.base, "lock", "host pid 7", { ttl: `${6 * slowness}s`, create: true });
   await row(page, "lock").waitFor();
   await send(cluster.base, "PATCH", "/v1/values/lock", { ttl: "30m" });
   await panel(page).getByText(/^29 min \d+ s$/).waitFor();
@@ -55,14 +57,14 @@ scenario("locks: releasing shows what ends with it, and spares a new holder", as
   const cluster = await startCluster(1);
   await put(cluster.base, "plain", "permanent");
   await putSession(cluster.base, "a");
-  const { page, close } = await open(browser, cluster, "#/locks");
+  const { page, close } = await open(browser, cluster, "#/locks?only=all");
   await rowOf(page, "sessions/a").getByText("2 tied").click();
   equal(await page.locator(".virtual-row").count(), 3, "rows");
   await panel(page).getByRole("link", { name: "workers/a" }).waitFor();
   await button(page, "Release…").click();
   await dialog(page).getByText("This also deletes 2 tied values.").waitFor();
   await dialog(page).getByText("services/a").waitFor();
-  await put(cluster.base, "sessions/a", "another", { ttl: "1h" });
+  await put(cluster.base, "sessions/a", "another", { ttl: "1h", lock: true });
   await button(page, "Release").click();
   await dialog(page).getByText("Nothing was released").waitFor();
   await closeDialog(page);
@@ -71,7 +73,7 @@ scenario("locks: releasing shows what ends with it, and spares a new holder", as
   await button(page, "Release").click();
   await toast(page).getByText("Released.").waitFor();
   equal(await exists(cluster.base, "workers/a"), false, "the tied value");
-  await page.getByText("No locks or leases.").waitFor();
+  await page.getByText("No values match.").waitFor();
   await close();
 });
 
@@ -106,7 +108,7 @@ longScenario("locks: etcd's locks, search, kinds and the keyboard, wide and on a
   const lease = (id) => `.etcd-leases/${id.padStart(16, "0")}`;
   for (const id of ["b2", "a1"]) {
     await putAll(cluster.base, [{ name: lease(id), value: "600", ttl: "10m" }]);
-    await putAll(cluster.base, [{ name: `/backup/${id}`, value: "", lease: lease(id) }]);
+    await putAll(cluster.base, [{ name: `/backup/${id}`, value: "", lease: lease(id), create: true }]);
   }
   await put(cluster.base, "release", "v2");
   await putAll(cluster.base, [{ name_base64: "aWT/", value: "binary name", lease: "release" }]);
@@ -119,6 +121,7 @@ longScenario("locks: etcd's locks, search, kinds and the keyboard, wide and on a
     await page.getByRole("option", { name: "id\\xff" }).waitFor({ state: "detached" });
     await page.keyboard.press("Enter");
     await rowOf(page, "/backup/b2").getByText("holds").waitFor();
+    await button(page, "All").click();
     await rowOf(page, "/backup/a1").getByText("waits").waitFor();
     await rowOf(page, "/backup/a1").getByText(/^\d min \d+ s$/).last().waitFor();
     await rowOf(page, lease("a1")).getByText("etcd lease, TTL 600 s").waitFor();
@@ -188,8 +191,8 @@ scenario("locks: the view counts waiters, in another store and with a limited to
   await connect(cluster.base, { token: cluster.token }).createStore("blue");
   const [blue, standard] = ["blue", "default"].map((store) => connect(cluster.base, { token: cluster.token, store }));
   const binary = "locks/id\udcff";
-  for (const name of ["locks/a", "locks/b", binary]) await blue.set(name, "host", { ttl: "1h" });
-  await standard.set("locks/b", "host", { ttl: "1h" });
+  for (const name of ["locks/a", "locks/b", binary]) await blue.set(name, "host", as_lock);
+  await standard.set("locks/b", "host", as_lock);
   const grants = ["locks/", "other/"].map((prefix) => ({ access: "read", prefix }));
   const { token } = await send(cluster.base, "POST", "/v1/tokens?store=blue", { name: "team", grants }, cluster.token);
   const stops = [startWaiters(blue, ["locks/a"]), startWaiters(blue, ["locks/a", "locks/a", binary]), startWaiters(standard, ["locks/b"])];
@@ -214,7 +217,7 @@ scenario("locks: the view counts waiters, in another store and with a limited to
 
 scenario("locks: counts of waiters come in pages, and vanish if they can't be read", async (browser) => {
   const cluster = await startCluster(3);
-  for (const name of ["a", "b"]) await put(cluster.base, name, "host", { ttl: "1h" });
+  for (const name of ["a", "b"]) await put(cluster.base, name, "host", as_lock);
   const { page, close } = await open(browser, cluster, "#/locks");
   let is_failing = false;
   await page.route(/\/v1\/waiters/, (route) => {
@@ -233,11 +236,11 @@ scenario("locks: counts of waiters come in pages, and vanish if they can't be re
 
 longScenario("locks: the list holds still under the pointer", async (browser) => {
   const cluster = await startCluster(1);
-  for (const name of ["b", "c"]) await put(cluster.base, name, "host", { ttl: "1h" });
+  for (const name of ["b", "c"]) await put(cluster.base, name, "host", as_lock);
   const { page, close } = await open(browser, cluster, "#/locks");
   const names = () => page.locator(".virtual-row .cell-name").allTextContents();
   await rowOf(page, "c").hover();
-  await send(cluster.base, "POST", "/v1/txn", { operations: [{ put: { name: "a", value: "", ttl: "1h" } }, { delete: { name: "b" } }] });
+  await send(cluster.base, "POST", "/v1/txn", { operations: [{ put: { name: "a", value: "", ...as_lock } }, { delete: { name: "b" } }] });
   await rowOf(page, "b").getByText("no longer held").waitFor();
   await page.getByText("1 new value").waitFor();
   equal((await names()).join(), "b,c", "rows under the pointer");
@@ -262,7 +265,7 @@ longScenario("locks: a token sees only its names, and learns that more will end"
   await closeDialog(page);
   await panel(page).getByRole("link", { name: "services/a" }).click();
   await panel(page, "services/a").getByText("Tied to").waitFor();
-  equal(await button(page, "Release…").count(), 0, "buttons for a value that it can only read");
+  equal(await button(page, /^(Release|Delete)…$/).count(), 0, "buttons for a value that it can only read");
   await close();
 });
 
@@ -273,7 +276,7 @@ longScenario("locks: 50,000 expiring values are read as far as they are shown", 
     await putAll(cluster.base, names.map((name) => ({ name, value: "x", ttl: "1h" })));
   }
   await putSession(cluster.base, "a");
-  const { page, close } = await open(browser, cluster, "#/locks");
+  const { page, close } = await open(browser, cluster, "#/locks?only=settings");
   await page.getByText("200+ values").waitFor();
   const limits = [];
   page.on("request", (request) => limits.push(Number(new URL(request.url()).searchParams.get("limit"))));

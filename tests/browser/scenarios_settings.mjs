@@ -139,7 +139,7 @@ scenario("settings: the list, the locks and the palette find the spellings of pr
   await lists("spring/datasource/max-pool-size");
   await client.set("test/spring/datasource/maxPoolSize", "1");
   await lists("spring/datasource/max-pool-size", "test/spring/datasource/maxPoolSize");
-  await page.goto(`${cluster.base}/#/locks?search=SPRING_DATASOURCE_URL`);
+  await page.goto(`${cluster.base}/#/locks?only=settings&search=SPRING_DATASOURCE_URL`);
   await lists("spring/datasource/url");
   await page.keyboard.press("Control+k");
   await page.getByRole("combobox", { name: /find/i }).fill("SPRING_DATASOURCE_URL");

@@ -17,7 +17,7 @@ export interface Place {
   search: string;
   /** Kinds of events that aren't shown, with commas between them. */
   hidden: string;
-  /** The kind of values that the Locks view is limited to; empty: all. */
+  /** The kind of values that the Locks view lists; empty: locks. */
   only: string;
   /** The moment at which the Values view shows its folder, as the HTTP API takes it; empty: now. */
   at: string;

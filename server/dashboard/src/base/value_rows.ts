@@ -19,6 +19,7 @@ export interface Row extends Expiry {
   /** The same without the passwords inside the value, if it has any. */
   masked?: string;
   is_binary: boolean;
+  lock?: boolean;
   flag?: Flag;
   /** When and with which token it was written, if that is known. */
   at_ms?: number;
@@ -36,10 +37,10 @@ export function orderOf(name: string): string {
   return /^[\0-\x7f]*$/.test(name) ? name : binaryOf(name);
 }
 
-export function rowOf({ name, value, index, expire, lease }: Value, more: Partial<Row> = {}): Row {
+export function rowOf({ name, value, index, expire, lease, lock }: Value, more: Partial<Row> = {}): Row {
   const is_binary = typeof value !== "string" || kubernetesKind(value) !== null;
   const [text, masked] = [previewOf(value), maskedPreviewOf(value)];
-  return { name, order: orderOf(name), index, text, masked, is_binary, flag: flagOf(value), expire, lease, ...more };
+  return { name, order: orderOf(name), index, text, masked, is_binary, flag: flagOf(value), expire, lease, lock, ...more };
 }
 
 export function folderRow(name: string): Row {

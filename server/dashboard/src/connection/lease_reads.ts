@@ -13,6 +13,7 @@ import { session } from "./session";
 export interface ListedValue extends JsonBytes, Expiry {
   name: string;
   index: number;
+  lock?: boolean;
   time?: string;
   by?: string;
   comment?: string;

@@ -10,7 +10,6 @@ import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { EndsWith } from "../parts/ends_with";
 import { Confirm } from "../parts/dialog";
-import { isPermanent } from "./expiry";
 import { deleteValue } from "./value_edit";
 
 interface Props {
@@ -29,7 +28,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
   const { comment, is_valid, field } = useComment();
   const run = async () => {
     try {
-      await deleteValue(value.name, value.index, isPermanent(value), comment);
+      await deleteValue(value.name, value.index, !value.lock, comment);
       setStage("done");
     } catch (error) {
       if (!hasStatus(error, 412)) throw error;

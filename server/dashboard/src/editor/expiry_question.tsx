@@ -1,4 +1,4 @@
-// Asks how long a deleted value should last when it is created again.
+// Asks how long a deleted value should last when it is created again, if its old expiry has passed or is unknown.
 import { useState } from "preact/hooks";
 import type { SetOptions } from "cairn-client/requests";
 import type { Expiry } from "cairn-client/values";
@@ -18,7 +18,7 @@ export interface AskedExpiry {
 
 function reasonText({ had, lease }: AskedExpiry): string {
   if (!had) return "This value may have had a TTL or a lease before it was deleted.";
-  if (!had.lease) return "This value had a TTL, which ended with it.";
+  if (!had.lease) return "This value had a TTL, which has run out.";
   const tied = `This value ${had.expire ? "had a TTL and " : ""}was tied to the lease ${visibleName(had.lease)}`;
   return lease ? `${tied}.` : `${tied}, which no longer exists.`;
 }

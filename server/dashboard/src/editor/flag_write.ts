@@ -5,7 +5,6 @@ import { withSetting, type Flag } from "../base/flag_text";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
 import { mayBeApplied, withLeader } from "../connection/leader";
-import type { Done } from "../parts/last_change";
 import { tell, tellFailure } from "../parts/toast";
 
 /** The version of a flag that the user saw. */
@@ -40,13 +39,5 @@ export async function reportingFailure(name: string, write: () => Promise<void>)
 export async function setFlag({ name, index, flag }: SeenFlag, setting: Flag["setting"], comment?: string): Promise<void> {
   const { text, word } = withSetting(flag, setting);
   const written = await replaceText(name, index, text, comment);
-  tell(`${visibleName(name)} is now ${word}.`, [written], { flag: { name, text: flag.text, word: flag.word } });
-}
-
-export function undoFlag({ flag, indexes: [index] }: Done): void {
-  if (!flag || index === undefined) return;
-  void reportingFailure(flag.name, async () => {
-    await replaceText(flag.name, index, flag.text);
-    tell(`${visibleName(flag.name)} is ${flag.word} again.`, []);
-  });
+  tell(`${visibleName(name)} is now ${word}.`, [written]);
 }

@@ -11,8 +11,11 @@ import type { Clash } from "./conflict";
 import { cairn } from "../connection/connection";
 import { mayBeApplied, withLeader } from "../connection/leader";
 import { session } from "../connection/session";
-import { expiryOptions, isPermanent, lastExpiry, wasPermanent, no_input, type ExpiryInput } from "./expiry";
+import { asSetting, expiryOptions, no_input, type ExpiryInput } from "./expiry";
 import type { AskedExpiry } from "./expiry_question";
+import { applyRevert, endingOptions, leaseExists, planPut, planRevert, readLastVersion, readPast } from "./revival";
+import { was_lock_text, type Revert } from "./revival";
+import type { NamedVersion } from "./versions";
 import { Store } from "../base/store";
 import { bytesOfDraft, draftOf, empty_draft, sameBytes, textDraft, type Draft } from "./value_text";
 import { sentComment } from "../parts/comment";
@@ -230,7 +233,8 @@ export class ValueEdit {
   saveRequest(): Request | null {
     const state = this.state.get();
     const { name, basis, bytes: value } = state;
-    return value === null ? null : setRequest(name, value, { ...expiryOptions(basis, state), ...conditionOf(basis), comment: sentComment(state.comment) });
+    const options = asSetting({ ...expiryOptions(basis, state), ...conditionOf(basis) });
+    return value === null ? null : setRequest(name, value, { ...options, comment: sentComment(state.comment) });
   }
 
   /** Whether it was saved. */
@@ -258,40 +262,49 @@ export class ValueEdit {
     });
   }
 
-  /** Writes an earlier version, unless the value has changed since `current`. It was current at `indexes`. */
-  async restore(value: Bytes, current: Value | null, indexes: readonly number[]): Promise<boolean> {
-    const plan = async () => {
-      const was_permanent = await wasPermanent(this.state.get().name, indexes);
-      if (was_permanent) return conditionOf(current);
-      return current ? { keepExpiry: true, ...conditionOf(current) } : this.recreation();
-    };
-    const is_saved = await this.write(value, plan);
+  /** Writes `version`, which has this content, unless the value has changed since `current`. */
+  async restore(value: Bytes, version: NamedVersion, current: Value | null): Promise<boolean> {
+    const is_saved = await this.write(value, () => this.planRestore(version, current));
     if (is_saved || this.state.get().clash) this.show(value);
     return is_saved;
   }
 
-  /** For a value that is gone, and its expiry with it. Null: the person has cancelled. */
+  private async planRestore(version: NamedVersion, current: Value | null): Promise<SetOptions | Revert | null> {
+    const planned = await (version.name === this.state.get().name ? planRevert(version, current) : planPut(version));
+    if (planned === "changed") return this.readTheirs("save").then(() => null);
+    if (planned && "request" in planned) return planned;
+    const ending = planned ?? (current ? { keepExpiry: true } : await this.askExpiry(version.lease ? version : null));
+    return ending && { ...ending, type: version.type, ...conditionOf(current) };
+  }
+
+  /** For typed text whose value is gone, and its expiry with it. Null: the person has cancelled. */
   private async recreation(): Promise<SetOptions | null> {
     const { name, basis, ttl, drops_expiry } = this.state.get();
     const as_entered = { ttl: ttl || undefined, create: true };
-    if (drops_expiry || this.prefix !== null) return as_entered;
-    const had = basis && !isPermanent(basis) ? basis : await lastExpiry(name);
-    if (had && !had.lease && (ttl || !had.expire)) return as_entered;
+    if (this.prefix !== null) return as_entered;
+    const last = await readLastVersion(name);
+    if ((last ?? basis)?.lock) throw new Error(was_lock_text);
+    if (drops_expiry) return as_entered;
+    const past = last && (last.end?.expired ? "expired" : await readPast(last));
+    const known = typeof past === "object" ? past : null;
+    const old = known && (await endingOptions(ttl ? { lease: known.lease } : known));
+    if (old) return { ...old, ttl: ttl || old.ttl, create: true };
+    if (ttl && past === "expired" && !last?.lease) return as_entered;
+    const had = known ?? (last?.lease || past === "expired" ? { lease: last?.lease } : null);
     const expiry = await this.askExpiry(had);
     return expiry && { ...expiry, create: true };
   }
 
   private async askExpiry(had: Expiry | null): Promise<SetOptions | null> {
-    // A token that can't read the lease can't tie anything to it, but the write says that better.
-    const is_gone = had?.lease && (await cairn.get(had.lease).catch(() => undefined)) === null;
-    const about = { had, lease: is_gone ? undefined : had?.lease, ttl: this.state.get().ttl };
+    const lease = had?.lease !== undefined && (await leaseExists(had.lease)) ? had.lease : undefined;
+    const about = { had, lease, ttl: this.state.get().ttl };
     const options = await new Promise<SetOptions | null>((answer) => this.state.update({ asked: { ...about, answer } }));
     this.state.update({ asked: null });
     return options;
   }
 
-  /** `plan` gives the options of the write; null: there is none. */
-  private async write(value: Bytes | null, plan: () => Promise<SetOptions | null>): Promise<boolean> {
+  /** `plan` gives the options of a put, or a revert; null: nothing is written. */
+  private async write(value: Bytes | null, plan: () => Promise<SetOptions | Revert | null>): Promise<boolean> {
     const { name, busy, unconfirmed } = this.state.get();
     // The field begins with the folder, which is a valid name but rarely the intended one.
     const is_unnamed = name === "" || name === this.prefix;
@@ -317,15 +330,17 @@ export class ValueEdit {
     }
   }
 
-  private async send(value: Bytes, options: SetOptions): Promise<void> {
-    const { name, basis, clash, bytes, comment } = this.state.get();
-    const before = clash?.theirs ?? basis;
-    const { index } = await cairn.set(name, value, { ...options, comment: sentComment(comment) });
-    // Undo leaves out temporary values, but takes back the override of a permanent one.
-    const offers_undo = isPermanent(before ?? {}) && !(options.ttl && options.create) && !options.lease;
-    tell(options.create ? "Value created." : "Value changed.", offers_undo ? [index] : []);
+  private async send(value: Bytes, how: SetOptions | Revert): Promise<void> {
+    const { name, basis, clash, bytes, comment: typed } = this.state.get();
+    const before = clash ? clash.theirs : basis;
+    const comment = sentComment(typed);
+    const is_revert = "request" in how;
+    const index = is_revert ? await applyRevert(how, comment) : (await cairn.set(name, value, { ...asSetting(how), comment })).index;
+    const lock = !is_revert && !how.create && before?.lock;
+    tell(is_revert ? "Version restored." : how.create ? "Value created." : "Value changed.", lock ? [] : [index]);
     // The stream brings the new deadline.
-    const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
+    const expiry = is_revert ? how.expiry : how.keepExpiry ? (before ?? {}) : { lease: how.lease };
+    const saved = { name, value, index, lock, ...expiryOf(expiry) };
     const is_edited_since = this.state.get().bytes !== bytes;
     const note = is_edited_since ? null : { text: `Saved. The index is now ${index}.`, bad: false };
     this.state.update({ basis: saved, is_foreign: false, ...no_input, comment: "", unconfirmed: null, clash: null, note });
@@ -338,7 +353,7 @@ export class ValueEdit {
     this.state.update({ busy: true });
     try {
       const { name, clash, comment } = this.state.get();
-      await withLeader(() => deleteValue(name, undefined, isPermanent(clash?.theirs ?? {}), sentComment(comment)));
+      await withLeader(() => deleteValue(name, undefined, !clash?.theirs?.lock, sentComment(comment)));
       return true;
     } catch (error) {
       await this.explain(error, "delete");

@@ -1,15 +1,18 @@
 // The versions of a value, newest first: what happened, when and by whom. One that is chosen shows what it changed.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { pause } from "cairn-client/attempt";
-import type { History, Version } from "cairn-client/client";
+import type { History } from "cairn-client/client";
 import { hasStatus, isMissing, maySucceedLater } from "cairn-client/error";
 import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
+import { visibleName } from "../base/bytes";
 import { moment } from "../base/format";
 import { Comment } from "../parts/comment";
+import { LockBadge, movedText } from "../parts/value_marks";
+import { namedVersions, withEarlierNames, type ValueVersions } from "./versions";
 
-export interface Versions extends History {
+export interface Versions extends ValueVersions {
   /** Not read yet. */
   loading: boolean;
   failure: string;
@@ -17,6 +20,21 @@ export interface Versions extends History {
 
 // Some values change many times a second.
 const read_interval_ms = 500;
+
+/** Returns a function that reads the versions. What an earlier name had before its move can't change, and is read once. */
+function versionReader(name: string, signal: AbortSignal): () => Promise<ValueVersions> {
+  const earlier = new Map<string, History>();
+  const read = (of: string) => cairn.history(of, { signal, consistency: connection.get().cluster?.ready ? undefined : "local" });
+  const readEarlier = async (of: string, index: number) => {
+    const history = earlier.get(`${index} ${of}`) ?? (await read(of));
+    earlier.set(`${index} ${of}`, history);
+    return history;
+  };
+  return async () => {
+    const own = await read(name);
+    return withEarlierNames({ ...own, versions: namedVersions(name, own) }, readEarlier);
+  };
+}
 
 /** `index`: of the current value; 0: there is none. The versions are read again when it changes. */
 export function useVersions(name: string, index: number): Versions {
@@ -26,10 +44,10 @@ export function useVersions(name: string, index: number): Versions {
   useEffect(() => {
     const left = new AbortController();
     const { signal } = left;
+    const readVersions = versionReader(name, signal);
     const read = async () => {
-      const consistency = connection.get().cluster?.ready ? undefined : "local";
       try {
-        setVersions({ ...(await cairn.history(name, { signal, consistency })), loading: false, failure: "" });
+        setVersions({ ...(await readVersions()), loading: false, failure: "" });
       } catch (error) {
         if (signal.aborted) return false;
         const failure = isMissing(error) ? "" : problemText(error);
@@ -53,13 +71,6 @@ export function useVersions(name: string, index: number): Versions {
   return versions;
 }
 
-/** What happened, in a word; `before` is the next older version. Pure. */
-export function changeText(version: Version, before: Version | undefined, truncated: boolean): string {
-  if (version.value === null) return version.expired ? "expired" : "deleted";
-  if (before ? before.value === null : !truncated) return "created";
-  return "updated";
-}
-
 /** A sentence about who wrote the version with this index, and when. Index 0 means the deletion of a value that is gone. */
 export function Author({ name, index }: { name: string; index: number }) {
   const { versions } = useVersions(name, index);
@@ -74,6 +85,7 @@ export function Author({ name, index }: { name: string; index: number }) {
 }
 
 interface TimelineProps {
+  name: string;
   history: Versions;
   /** Index of the one that is shown; null: the current value. */
   shown: number | null;
@@ -82,6 +94,10 @@ interface TimelineProps {
   /** The editor holds unsaved changes. */
   has_draft: boolean;
   onShow(index: number | null): void;
+}
+
+function NameNote({ text }: { text: string }) {
+  return <span class="cut" title={text}>{text}</span>;
 }
 
 /** Up and Down go through the versions. */
@@ -95,7 +111,7 @@ function step(event: KeyboardEvent): void {
   next?.click();
 }
 
-export function Timeline({ history, shown, exists, has_draft, onShow }: TimelineProps) {
+export function Timeline({ name, history, shown, exists, has_draft, onShow }: TimelineProps) {
   const { versions, truncated, loading, failure } = history;
   return (
     <section class="timeline" aria-label="History">
@@ -109,19 +125,19 @@ export function Timeline({ history, shown, exists, has_draft, onShow }: Timeline
             </button>
           </li>
         )}
-        {versions.map((version, age) => {
-          const kind = changeText(version, versions[age + 1], truncated);
-          return (
-            <li key={version.index} class={kind}>
-              <button type="button" aria-pressed={shown === version.index} onClick={() => onShow(version.index)}>
-                <b>{kind}</b> <time title={version.time}>{moment(version.time, serverNow())}</time>
-                <small>{version.index}</small>
-                {version.by && <span class="cut">by {version.by}</span>}
-                <Comment text={version.comment} is_cut />
-              </button>
-            </li>
-          );
-        })}
+        {versions.map((version) => (
+          <li key={version.index} class={version.kind}>
+            <button type="button" aria-pressed={shown === version.index} onClick={() => onShow(version.index)}>
+              <b>{version.kind}</b> <time title={version.time}>{moment(version.time, serverNow())}</time>
+              <small>{version.index}</small>
+              {version.name !== name && <NameNote text={`as ${visibleName(version.name)}`} />}
+              {version.kind === "moved" && <NameNote text={movedText(version)} />}
+              {version.lock && <span><LockBadge /></span>}
+              {version.by && <span class="cut">by {version.by}</span>}
+              <Comment text={version.comment} is_cut />
+            </button>
+          </li>
+        ))}
       </ol>
       {!loading && !failure && (
         <p class="note">

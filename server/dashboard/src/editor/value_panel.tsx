@@ -1,9 +1,8 @@
 // The value that is open beside a list: to edit, with everything that its history has. One click restores an earlier version.
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import type { Version } from "cairn-client/client";
 import { getRequest } from "cairn-client/requests";
-import { toBytes, type Bytes, type Value } from "cairn-client/values";
+import { toBytes, type Value } from "cairn-client/values";
 import { sizeText, visibleName } from "../base/bytes";
 import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
@@ -24,13 +23,16 @@ import { credentialWord, useGrants } from "../connection/session";
 import { SidePanel } from "../parts/side_panel";
 import { useStore } from "../base/store";
 import { tell } from "../parts/toast";
+import { LockBadge, movedText } from "../parts/value_marks";
+import { restoreObstacle } from "./revival";
 import { useRollOut } from "./roll_out";
 import { ValueEdit } from "./value_edit";
 import { useValueFeed } from "./value_feed";
 import { downloadValue } from "./value_file";
 import { useValueFocus } from "./value_focus";
 import { ValueForm } from "./value_form";
-import { changeText, Timeline, useVersions, type Versions } from "./value_history";
+import { Timeline, useVersions } from "./value_history";
+import type { NamedVersion } from "./versions";
 
 const Conflict = lazyView(async () => (await import("./dialogs")).Conflict);
 const DeleteValue = lazyView(async () => (await import("./dialogs")).DeleteValue);
@@ -120,8 +122,7 @@ function NewValue({ prefix }: { prefix: string }) {
 }
 
 interface VersionProps {
-  history: Versions;
-  version: Version;
+  version: NamedVersion;
   live: Value | null;
   /** Why nothing can be restored; null: it can. */
   fixed: string | null;
@@ -129,30 +130,28 @@ interface VersionProps {
 }
 
 /** Of a deletion, what it took away: that is what one wants back. */
-function contentOf({ versions }: Versions, version: Version): Bytes | null {
-  return version.value ?? versions[versions.indexOf(version) + 1]?.value ?? null;
+function sourceOf(version: NamedVersion): NamedVersion | undefined {
+  return version.value === null ? version.before : version;
 }
 
 /** What a version changed, or what restoring it would change. */
-function VersionView({ history, version, live, fixed, edit }: VersionProps) {
-  const { versions, truncated } = history;
+function VersionView({ version, live, fixed: barred, edit }: VersionProps) {
   const [with_now, setWithNow] = useState(false);
-  const { busy, note, comment } = useStore(edit.state);
-  const before = versions[versions.indexOf(version) + 1];
-  const kind = changeText(version, before, truncated);
-  const restored = contentOf(history, version);
+  const { name, busy, note, comment } = useStore(edit.state);
+  const source = sourceOf(version);
+  const restored = source?.value ?? null;
   const is_current = live?.index === version.index;
+  const fixed = barred ?? (source ? restoreObstacle(source, live) : null);
   const restore = async () => {
-    const position = versions.indexOf(version) + (version.value === null ? 1 : 0);
-    const [own, next] = [versions[position], versions[position - 1]];
-    if (restored === null || !(await edit.restore(restored, live, own && next ? [own.index, next.index - 1] : []))) return;
-    openValue(edit.state.get().name);
+    if (source && restored !== null && (await edit.restore(restored, source, live))) openValue(name);
   };
   return (
     <div class="version">
       <p class="note">
-        <b>{kind}</b> {moment(version.time, serverNow())}
-        {version.by && ` by ${version.by}`} · index {version.index} <Comment text={version.comment} />
+        <b>{movedText(version) || version.kind}</b> {moment(version.time, serverNow())}
+        {version.by && ` by ${version.by}`} · index {version.index}
+        {version.name !== name && ` · as ${visibleName(version.name)}`} {source?.lock && <LockBadge />}{" "}
+        <Comment text={version.comment} />
       </p>
       <div class="bar">
         <span class="choice" role="group" aria-label="Compare with">
@@ -186,7 +185,7 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
       {with_now && !is_current ? (
         <Difference old={live?.value ?? null} now={restored} />
       ) : (
-        <Difference old={before?.value ?? null} now={version.value} />
+        <Difference old={version.before?.value ?? null} now={version.value} />
       )}
     </div>
   );
@@ -200,6 +199,7 @@ function Facts({ value, comment }: { value: Value; comment: string | undefined }
       <span>index {value.index}</span>
       <span>{sizeText(size)}</span>
       {kind && <span>{kind}</span>}
+      {value.lock && <LockBadge />}
       <LeaseFacts value={value} />
       <Comment text={comment} />
     </p>
@@ -248,7 +248,7 @@ function OpenValue({ name, version: wanted, takes_focus, useActions, live, failu
     if (request) void copyAndTell(curlLine(base, request));
     else tell("Nothing was copied: the text is not valid hex.");
   };
-  const content = version ? contentOf(history, version) : (live?.value ?? null);
+  const content = (version ? sourceOf(version) : live)?.value ?? null;
   const more = useActions(name, live !== null, fixed === null);
   const roll_out = useRollOut(live, fixed !== null);
   const actions = [
@@ -289,6 +289,7 @@ function OpenValue({ name, version: wanted, takes_focus, useActions, live, failu
           </div>
         )}
         <Timeline
+          name={name}
           history={history}
           shown={version ? version.index : null}
           exists={live !== null}

@@ -12,6 +12,7 @@ import { readEntry, useRead, type LogEntry } from "../past/reading";
 import { UndoDialog } from "../past/restore_dialog";
 import { Comment } from "../parts/comment";
 import { SidePanel } from "../parts/side_panel";
+import { movedText } from "../parts/value_marks";
 import { closeValue, formatPlace } from "../base/place";
 import { commonFolder, folderOf, kindOf } from "../past/timeline";
 
@@ -19,8 +20,9 @@ const badges = { created: "good", updated: "warn", deleted: "bad", expired: "bad
 
 function differenceOf(change: PastChange): NamedDifference {
   const { name, type, value, previous } = change;
-  const { lease, expire } = (type === "deleted" && previous) || change;
-  const remark = lease !== undefined ? `tied to ${visibleName(lease)}` : expire !== undefined && !change.expired ? "with TTL" : "";
+  const { lease, expire, lock } = (type === "deleted" && previous) || change;
+  const ending = lease !== undefined ? `tied to ${visibleName(lease)}` : expire !== undefined && !change.expired ? "with TTL" : "";
+  const remark = [movedText(change), lock && "lock", ending].filter(Boolean).join(", ");
   const [old, now] = type === "deleted" ? [value, null] : [previous?.value ?? null, value];
   return { name, label: kindOf(change), badge: badges[kindOf(change)], remark: change.expiryChanged ? "TTL added" : remark, old, now };
 }

@@ -6,6 +6,7 @@ import { Comment } from "../parts/comment";
 import { NameCell } from "../parts/name_cell";
 import { commonName, groupText, type Gap, type Hole, type Line } from "../past/timeline";
 import { SecretText } from "../parts/secret_text";
+import { movedText } from "../parts/value_marks";
 
 function holeText(hole: Hole | Gap): string {
   if (hole.type === "gap") return "Events are missing here because they are no longer in the history.";
@@ -31,7 +32,7 @@ export function EventRow({ line, onToggle }: { line: Line; onToggle(): void }) {
   const events = line.type === "group" ? line.events : [line.event];
   const kind = events.every((event) => event.kind === events[0]?.kind) ? events[0]?.kind : "mixed";
   const is_inner = line.type === "event" && line.is_inner;
-  const content = line.type === "group" ? groupText(write, events) : <SecretText {...line.event} />;
+  const content = line.type === "group" ? groupText(write, events) : movedText(line.event) || <SecretText {...line.event} />;
   const comment = is_inner ? undefined : write.comment;
   return (
     <>

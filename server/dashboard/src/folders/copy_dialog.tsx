@@ -117,7 +117,7 @@ function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan:
   return (
     <>
       {pairs.some(({ kind }) => kind === "skipped") && (
-        <p class="note">Locks, leases and values tied to a lease are left alone. A value that expires within 5 minutes counts as a lock.</p>
+        <p class="note">Some values are left alone, such as locks and leases. Their rows say why.</p>
       )}
       {kept > 0 && <p class="note">{counted(kept, "changed value")} will stay as {kept === 1 ? "it is" : "they are"}. Tick what to overwrite.</p>}
       {staying > 0 && <p class="note">{counted(staying, "value")} will stay in {visibleName(route.source)}.</p>}

@@ -49,7 +49,7 @@ async function write(batches: Item[][], comment: string | undefined, stop: Abort
     throw new Error(`${problemText(error)} ${done}`, { cause: error });
   }
   const { size } = expired;
-  tell(`Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`, writer.indexes, { restores_ttls: true });
+  tell(`Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`, writer.indexes);
 }
 
 interface Progress {

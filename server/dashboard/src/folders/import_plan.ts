@@ -1,6 +1,6 @@
 // What an import would do: where the names of a file go, and how they differ from the cluster's. Pure.
 import { binaryOf } from "cairn-client/names";
-import { toBytes, type Bytes, type Expiry } from "cairn-client/values";
+import { toBytes, type Bytes, type Expiry, type ValueMarks } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { mayWrite, type Grants } from "../connection/rights";
 import { faults_max, ttlMs, type Entry } from "./import_reader";
@@ -76,7 +76,7 @@ export function storedBytes(name: string, value: Bytes, lease = ""): number {
 }
 
 /** A value of the cluster. */
-export interface CurrentValue extends Expiry {
+export interface CurrentValue extends Expiry, ValueMarks {
   index: number;
   stored_bytes: number;
   /** Null: it differs from the file's, and there was too much to keep. */
@@ -92,6 +92,11 @@ export function hasSameEnding({ expire_ms, ttl, lease }: Pick<Entry, "expire_ms"
   if (ttl !== undefined || lease !== current.lease) return false;
   if (expire_ms === undefined || current.expire === undefined) return expire_ms === undefined && current.expire === undefined;
   return Math.abs(expire_ms - Date.parse(current.expire)) <= same_expiry_ms;
+}
+
+/** A file without a type, such as an older export, says nothing about it. */
+export function hasSameMarks({ lock, type }: ValueMarks, current: ValueMarks): boolean {
+  return Boolean(lock) === Boolean(current.lock) && (type === undefined || type === current.type);
 }
 
 export interface Item {
@@ -130,7 +135,7 @@ export function planImport(entries: readonly PlacedEntry[], currents: ReadonlyMa
     if (isExpired(entry, now_ms)) return skip("it has expired");
     if (counting.get(entry.name) !== entry) return skip(`line ${counting.get(entry.name)?.line} has the same name`);
     if (!current) return { entry, current, action: "create" };
-    const is_same = isSameValue(current.value, entry.value) && hasSameEnding(entry, current);
+    const is_same = isSameValue(current.value, entry.value) && hasSameEnding(entry, current) && hasSameMarks(entry, current);
     return { entry, current, action: is_same ? "unchanged" : replaces ? "change" : "keep" };
   });
   const by_name = new Map(items.filter(({ entry }) => counting.get(entry.name) === entry).map((item) => [item.entry.name, item]));

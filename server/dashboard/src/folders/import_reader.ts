@@ -1,9 +1,9 @@
 // Reads what `cairn export` prints, by the rules of server/docs/import.md. Pure.
 import { bytesOf, isText, nameOf } from "cairn-client/names";
-import type { Bytes } from "cairn-client/values";
+import type { Bytes, ValueMarks } from "cairn-client/values";
 import { decodeFile, formatOf, isList, type Fault, type Format } from "./import_text";
 
-export interface Entry {
+export interface Entry extends ValueMarks {
   line: number;
   name: string;
   /** A string if it is UTF-8, as nodes send it. */
@@ -31,7 +31,7 @@ type Members = Record<string, unknown>;
 
 // From "index" on, they describe the value in the cluster that it came from.
 const known_members = new Set(
-  "name name_base64 value value_base64 lease lease_base64 expire ttl index create_index version time by comment type cursor prev_value".split(" "),
+  "name name_base64 value value_base64 lease lease_base64 expire ttl lock type index create_index version time by comment cursor prev_value".split(" "),
 );
 
 class Mistake extends Error {}
@@ -85,6 +85,12 @@ function checkedTtl(given: unknown): string {
   throw new Mistake('"ttl" must be a duration of at most 100 years, such as "30s" or "1h30m"');
 }
 
+/** The lines of `cairn watch` have another kind of "type", such as "created". */
+function marksOf({ lock, type }: Members): ValueMarks {
+  if (typeof (lock ?? false) !== "boolean") throw new Mistake('"lock" must be true or false');
+  return { lock: lock === true, type: type === "string" || type === "other" ? type : undefined };
+}
+
 function entryOf(members: Members, keys: string[], line: number): Entry {
   for (const [i, key] of keys.entries()) {
     if (!known_members.has(key)) throw new Mistake(`unknown member ${JSON.stringify(key.slice(0, 100))}`);
@@ -98,7 +104,7 @@ function entryOf(members: Members, keys: string[], line: number): Entry {
   if (lease === "" || lease === name) throw new Mistake('"lease" must be the name of another value');
   const [expire, ttl] = [members.expire ?? undefined, members.ttl ?? undefined];
   if (expire !== undefined && ttl !== undefined) throw new Mistake('use only one of "expire" and "ttl"');
-  return { line, name, value, lease, expire_ms: expire === undefined ? undefined : timeOf(expire), ttl: ttl === undefined ? undefined : checkedTtl(ttl) };
+  return { line, name, value, lease, ...marksOf(members), expire_ms: expire === undefined ? undefined : timeOf(expire), ttl: ttl === undefined ? undefined : checkedTtl(ttl) };
 }
 
 /** After the closing quote of the string that starts here; -1: its line ends first. */

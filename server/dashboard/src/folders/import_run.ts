@@ -36,13 +36,13 @@ export async function readCurrents(
   for (let done = 0; done < names.length; done += reads_at_once * step_operations) {
     if (done > 0) show(done, names.length);
     const part = names.slice(done, done + reads_at_once * step_operations);
-    for (const [i, { value, index = 0, expire, lease }] of (await readNames(client, part, stop)).entries()) {
+    for (const [i, { value, index = 0, expire, lease, lock, type }] of (await readNames(client, part, stop)).entries()) {
       if (value === null || value === undefined) continue;
       const name = part[i] as string;
       const same = wanted.get(name)?.find((entry) => isSameValue(value, entry.value));
       kept_bytes += same ? 0 : value.length;
       const kept = same?.value ?? (kept_bytes <= kept_bytes_max ? value : null);
-      currents.set(name, { index, expire, lease, value: kept, stored_bytes: storedBytes(name, value, lease) });
+      currents.set(name, { index, expire, lease, lock, type, value: kept, stored_bytes: storedBytes(name, value, lease) });
     }
   }
   return currents;
@@ -50,11 +50,13 @@ export async function readCurrents(
 
 /** Returns null, and adds the name to `expired`, if the value or its lease has expired since the preview. */
 function putOf({ entry, current }: Item, now_ms: number, expired: Set<string>): Operation | null {
-  const { name, value, lease, expire_ms, ttl } = entry;
+  const { name, value, lease, expire_ms, ttl, type } = entry;
   if (isExpired(entry, now_ms) || (lease !== undefined && expired.has(lease))) expired.add(name);
   if (expired.has(name)) return null;
   const left = expire_ms === undefined ? ttl : `${Math.min(Math.ceil(expire_ms - now_ms), ttl_max_ms)}ms`;
-  return { put: { name, value, lease, ttl: left, ...(current ? { index: current.index } : { create: true }) } };
+  // Without the member, the node would make a lock of a new temporary value, and keep the mark of a replaced one.
+  const lock = entry.lock || left || lease || current?.lock ? entry.lock === true : undefined;
+  return { put: { name, value, lease, ttl: left, lock, type, ...(current ? { index: current.index } : { create: true }) } };
 }
 
 function fitsOneRequest(items: readonly Item[]): boolean {

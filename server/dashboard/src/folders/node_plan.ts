@@ -20,13 +20,15 @@ export interface Preview extends Plan {
   request: PlanRequest;
 }
 
-/** The changes that one name selects. They are in the same transaction. */
+/** Changes that can only be written together, such as both halves of a move. */
 export interface Choice {
   name: string;
   changes: PlannedChange[];
 }
 
 const entriesOf = ({ changes, skipped, conflicts }: Plan): PlanEntry[] => [...skipped, ...conflicts, ...changes];
+
+const distinct = <Entry extends PlanEntry>(entries: Entry[]) => [...new Map(entries.map((entry) => [entry.name, entry])).values()];
 
 /** Returns the names that these writes have changed, or none if the page can't hold their plan. */
 async function readChangedNames(nodes: Nodes, indexes: readonly Indexes[], signal: AbortSignal | undefined): Promise<string[]> {
@@ -84,6 +86,8 @@ export async function readPreview(request: PlanRequest, signal: AbortSignal): Pr
     throw error;
   }
   const plan = joinedPlan(pages);
+  // If an undo is read in parts, each part has both halves of its moves.
+  if (request.action === "undo") return { ...plan, changes: distinct(plan.changes), skipped: distinct(plan.skipped), conflicts: distinct(plan.conflicts), request };
   // A moment such as "10m" would move.
   return { ...plan, request: request.action === "revert" ? { ...request, to: plan.to ?? request.to } : request };
 }
@@ -97,6 +101,26 @@ export function choicesOf({ changes }: Plan): Map<string, Choice> {
   }
   return choices;
 }
+
+/** Returns the choices of an undo or a revert. Moves that share a name, as in a folder that moved up, are one choice. */
+export function restoreChoicesOf({ changes }: Plan): Choice[] {
+  const left = new Map(changes.map((change) => [change.name, change]));
+  const choices: Choice[] = [];
+  for (const [name, first] of left) {
+    const linked = [first];
+    left.delete(name);
+    for (const { movedFrom, movedTo } of linked) {
+      for (const other of [movedFrom, movedTo]) {
+        const half = other === undefined ? undefined : left.get(other);
+        if (half && left.delete(half.name)) linked.push(half);
+      }
+    }
+    choices.push({ name, changes: linked });
+  }
+  return choices;
+}
+
+export const changesOf = (choices: readonly Choice[]) => choices.flatMap(({ changes }) => changes);
 
 export function footprintsOf({ changes }: Choice): Footprint[] {
   return changes.map(({ name, value, expire, previous }) => ({
@@ -132,7 +156,8 @@ export function batchesOf(choices: readonly Choice[], needs_steps: boolean): Cho
 
 /** The node writes these choices as the preview showed them. It skips a value that has become a lease since. */
 export async function applyChoices(preview: Preview, choices: readonly Choice[], comment: string | undefined): Promise<Sent<Choice>> {
-  const request = { ...preview.request, names: choices.map(({ name }) => name), plannedAt: preview.index, comment };
+  const selecting = preview.request.action === "undo" ? changesOf(choices) : choices;
+  const request = { ...preview.request, names: selecting.map(({ name }) => name), plannedAt: preview.index, comment };
   const done = await sendPlan(currentNodes(), request);
   const applied = choicesOf(done);
   return { index: done.index, written: choices.filter(({ name }) => done.truncated || applied.has(name)) };

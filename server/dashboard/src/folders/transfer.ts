@@ -78,6 +78,6 @@ export class Transfer {
   /** Says `text`, and offers the undo. */
   tell(text: string, way_back?: NamePair): void {
     const settle = this.unconfirmed.length > 0 ? (signal: AbortSignal) => this.settle(signal) : undefined;
-    tell(text, [...this.indexes], { restores_ttls: true, way_back, settle });
+    tell(text, [...this.indexes], { way_back, settle });
   }
 }

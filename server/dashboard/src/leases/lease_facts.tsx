@@ -12,7 +12,7 @@ import { useDeadline } from "../connection/renewals";
 const interval_ms = 5000;
 
 function lockAddress(name: string): string {
-  return formatPlace({ view: "locks", name });
+  return formatPlace({ view: "locks", only: "all", name });
 }
 
 /** A link if the token can read the lease. */

@@ -54,7 +54,8 @@ function Facts({ row, addressOf }: PartProps) {
   const waiters = result?.counts.get(name);
   return (
     <dl class="details">
-      {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code><SecretText name={name} text={text} masked={row.masked} is_tab_stop /></code>}</Fact>}
+      <Fact name="Kind">{etcd_id && text ? holderText(row) : row.lock ? "lock" : "setting"}</Fact>
+      {text && !etcd_id && <Fact name={row.lock ? "Holder" : "Value"}><code><SecretText name={name} text={text} masked={row.masked} is_tab_stop /></code></Fact>}
       {etcd_id && <Fact name="Lease id"><code>{etcd_id}</code></Fact>}
       {time && (
         <Fact name={time_names[timeMeaning(row)]}>
@@ -154,13 +155,13 @@ export function LockPanel({ place, name }: { place: Place; name: string }) {
       <div class="panel-body lock">
         {hasStatus(error, 403) ? <p class="bad" role="status">Your {credentialWord()} can't read this value.</p> : <Failure error={error} />}
         {!row && error === undefined && (
-          <p class="note" role="status">{is_read ? "It was released, or has expired." : "Loading…"}</p>
+          <p class="note" role="status">{is_read ? "It was released or deleted, or has expired." : "Loading…"}</p>
         )}
         {row && <Facts row={row} addressOf={addressOf} />}
         <div class="bar">
           {row && mayWrite(grants, name) && (
             <button type="button" class="danger" onClick={() => setReleasing(row)}>
-              Release…
+              {row.lock ? "Release…" : "Delete…"}
             </button>
           )}
           {is_read && <a href={formatPlace({ view: "values", prefix: folder, name })}>Show value and history</a>}

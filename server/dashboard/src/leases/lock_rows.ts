@@ -1,4 +1,4 @@
-// What the Locks view says about a value. The store knows only TTLs and ties; etcd's leases and locks show in names. Pure.
+// What the Locks view says about a value. etcd's protocol fixes the names of its leases and queues. Pure.
 import { binaryOf } from "cairn-client/names";
 import { decodeValue } from "cairn-client/values";
 import { maskedPreviewOf, previewOf } from "../base/preview";

@@ -21,6 +21,14 @@ export interface LocksState {
   waiting: number;
 }
 
+/** Which values the view lists. */
+export interface Selection {
+  /** The parameter of the node's list. */
+  only: string;
+  /** Only locks, or only other values. The node can't select by this mark, so the page drops the rest. */
+  lock?: boolean;
+}
+
 const first_rows = 200;
 const page_rows = 1000;
 /** Beyond those in sight, for new ones. */
@@ -36,7 +44,7 @@ const rounds_per_full_reading = 4;
 /** The same names as `old`, as `read` has them. */
 function inPlace(old: readonly LockRow[], read: readonly LockRow[]): LockRow[] {
   const by_name = new Map(read.map((row) => [row.name, row]));
-  return old.map((row) => by_name.get(row.name) ?? { name: row.name, index: row.index, is_gone: true });
+  return old.map((row) => by_name.get(row.name) ?? { name: row.name, index: row.index, lock: row.lock, is_gone: true });
 }
 
 export class LocksModel {
@@ -54,11 +62,13 @@ export class LocksModel {
   private is_heavy = false;
   /** Readings since the last one that found a change. */
   private calm_rounds = 0;
+  /** How many values the last reading of the rows in sight has dropped. */
+  private dropped = 0;
 
   constructor(
     readonly prefix: string,
     readonly search: string,
-    readonly only: string,
+    readonly selection: Selection,
   ) {}
 
   /** Returns what ends it. */
@@ -118,7 +128,7 @@ export class LocksModel {
     const { next, rows } = this.state.get();
     try {
       if (this.wants_more && next !== null) {
-        await this.read(next, rows.length === 0 ? first_rows : page_rows, signal);
+        await this.read(next, next === "" ? first_rows : page_rows, signal);
         // A page can end without a match.
         this.wants_more = this.state.get().rows.length < Math.max(rows.length + 1, first_rows / 2);
         this.due_at_ms = performance.now() + interval_ms;
@@ -164,18 +174,27 @@ export class LocksModel {
     let [wanted, bytes] = [last - first + 1 + spare_rows, 0];
     this.calm_rounds += 1;
     if (this.calm_rounds % rounds_per_full_reading !== 0 && !this.search) {
-      const { prefix, only } = this;
-      const limit = Math.min(page_rows, wanted);
+      const { prefix, selection: { only } } = this;
+      const limit = Math.min(page_rows, wanted + this.dropped);
       const page = await readPage({ prefix, only, limit, keys_only: "true", after: after || undefined }, signal);
-      if (this.takeRenewals(first, page)) return page.bytes;
+      if (this.takeRenewals(first, { ...page, values: this.selected(page) })) return page.bytes;
       bytes = page.bytes;
       this.calm_rounds = 0;
     }
+    const dropped_before = this.dropped;
+    this.dropped = 0;
     while (after !== undefined && wanted > 0 && (end === undefined || binaryOf(after) < binaryOf(end))) {
-      const page: Page = await this.read(after, Math.min(page_rows, wanted), signal, true);
+      const limit = Math.min(page_rows, wanted + Math.max(dropped_before, 2 * this.dropped));
+      const page: Page & { dropped: number } = await this.read(after, limit, signal, true);
+      this.dropped += page.dropped;
       [after, wanted, bytes] = [page.next, wanted - page.values.length, bytes + page.bytes];
     }
     return bytes;
+  }
+
+  private selected({ values }: Page): Page["values"] {
+    const { lock } = this.selection;
+    return lock === undefined ? values : values.filter((value) => Boolean(value.lock) === lock);
   }
 
   /** False, and takes nothing, unless the page has just the rows from `first` on, with their indexes. */
@@ -192,12 +211,14 @@ export class LocksModel {
   }
 
   /** The page replaces all rows in its range of names. */
-  private async read(after: string, limit: number, signal: AbortSignal, is_again = false): Promise<Page> {
+  private async read(after: string, limit: number, signal: AbortSignal, is_again = false): Promise<Page & { dropped: number }> {
     const keys_only = is_again && this.is_heavy;
-    const { prefix, search, only } = this;
+    const { prefix, search, selection: { only } } = this;
     const query = { prefix, only, limit, details: "true", after: after || undefined, keys_only: keys_only ? "true" : undefined };
     const page = await searchPage(search, (words) => readPage({ ...query, ...words }, signal));
     if (!keys_only) this.is_heavy = page.bytes > row_bytes_max * (page.values.length + 1);
+    const received = page.values.length;
+    page.values = this.selected(page);
     // What the node can't search for is compared here, with the names.
     if (nodeSearch(search) !== search) page.values = page.values.filter(({ name }) => containsWords(search, name, ""));
     const { rows: before, next } = this.state.get();
@@ -214,6 +235,6 @@ export class LocksModel {
     const is_within = page.next !== undefined && (next === null || binaryOf(page.next) < binaryOf(next));
     this.places = etcdPlaces(rows);
     this.state.set({ rows, next: is_within ? next : (page.next ?? null), status: "read", failure: "", waiting });
-    return page;
+    return { ...page, dropped: received - page.values.length };
   }
 }

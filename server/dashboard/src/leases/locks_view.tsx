@@ -1,4 +1,4 @@
-// The Locks view: all values that expire, are leases or are tied to one.
+// The Locks view: locks, and apart from them the settings that expire, leases and tied values.
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
@@ -17,10 +17,11 @@ import { VirtualList, type Column } from "../parts/virtual_list";
 import { filterBy, openValue, type Place } from "../base/place";
 import { MarkBar, useMarks, type Marks } from "../parts/marks";
 import { Ago, LockPanel, QueueBadge } from "./lock_panel";
-import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from "./lock_rows";
-import { LocksModel, type LocksState } from "./locks_model";
+import { etcdLeaseId, holderText, timeMeaning, type LockRow } from "./lock_rows";
+import { LocksModel, type LocksState, type Selection } from "./locks_model";
 import { useDeadline } from "../connection/renewals";
 import { SecretText } from "../parts/secret_text";
+import { LockBadge } from "../parts/value_marks";
 import "./leases.css";
 
 const columns: Column[] = [
@@ -32,11 +33,16 @@ const columns: Column[] = [
   { cell: "cell-expire", heading: "Expires in" },
 ];
 
-const kinds = [
-  { only: "", label: "All" },
-  { only: "expiring", label: "With a TTL" },
-  { only: "leases", label: "Leases" },
-  { only: "tied", label: "Tied" },
+const any_kind = "expiring,leases,tied";
+const locks_kind = { only: "", label: "Locks", selection: { only: any_kind, lock: true } };
+
+/** `only` is the choice in the page's address. */
+const kinds: { only: string; label: string; selection: Selection }[] = [
+  locks_kind,
+  { only: "settings", label: "Settings", selection: { only: "expiring,tied", lock: false } },
+  { only: "leases", label: "Leases", selection: { only: "leases" } },
+  { only: "tied", label: "Tied", selection: { only: "tied" } },
+  { only: "all", label: "All", selection: { only: any_kind } },
 ];
 
 function LeaseCountdown({ lease }: { lease: string }) {
@@ -60,11 +66,12 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
       <span class="cell-mark" role="gridcell">
         <input type="checkbox" tabIndex={-1} aria-label={`Select ${visibleName(name)}`} checked={marked} onChange={onMark} />
       </span>
-      <NameCell name={name} sign={lease && !etcdQueueOf(row) ? "file" : "lock"} />
+      <NameCell name={name} sign={row.lock ? "lock" : "file"} />
       <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
+        {row.lock && !is_gone && model.selection.lock === undefined && <LockBadge />}
         {ahead !== null && <QueueBadge ahead={ahead} />}
         {waiters !== undefined && <span class="badge">{count(waiters)} waiting</span>}
-        {is_gone ? "no longer held" : <SecretText name={row.name} text={holderText(row)} masked={row.masked} />}
+        {is_gone ? (row.lock ? "no longer held" : "no longer in this list") : <SecretText name={row.name} text={holderText(row)} masked={row.masked} />}
       </span>
       <span class="cell-ties" role="gridcell" title={tiesText(row)}>
         {tiesText(row)}
@@ -100,11 +107,11 @@ function ListNote({ state: { status, rows, next } }: { state: LocksState }) {
 function NoLocks({ place, state: { status, next, failure } }: { place: Place; state: LocksState }) {
   if (status === "forbidden") return <ReadablePrefixes place={place} />;
   if (next !== null) return <p class="empty">{failure || (place.search ? "Searching…" : "Loading…")}</p>;
-  if (place.search || place.only) return <p class="empty">No locks or leases match.</p>;
+  if (place.search || place.only) return <p class="empty">No values match.</p>;
   return (
     <div class="empty">
-      <h2>No locks or leases{place.prefix && " here"}.</h2>
-      <p>Values appear here while they have a TTL or a lease, or others are tied to them. For example:</p>
+      <h2>No locks{place.prefix && " here"}.</h2>
+      <p>Other values with a TTL or a lease are under Settings. A lock appears here while a program holds it. For example:</p>
       <pre>cairn lock {nameWord(`${place.prefix}locks/example`)}{targetOptions(connection.get().base)} -- sleep 60</pre>
     </div>
   );
@@ -152,8 +159,8 @@ function LockList({ place, model, hold, marks, marking }: ListProps) {
 
 export function LocksView({ place }: { place: Place }) {
   const { prefix, search, name } = place;
-  const only = kinds.find((kind) => kind.only === place.only)?.only ?? "";
-  const model = useMemo(() => new LocksModel(prefix, search, only || "expiring,leases,tied"), [prefix, search, only]);
+  const { only, selection } = kinds.find((kind) => kind.only === place.only) ?? locks_kind;
+  const model = useMemo(() => new LocksModel(prefix, search, selection), [prefix, search, only]);
   useEffect(() => model.start(), [model]);
   const state = useStore(model.state);
   const grants = useGrants();

@@ -1,4 +1,4 @@
-// The question before somebody else's lock or lease is ended.
+// The question before somebody else's lock is released, or another value of the Locks view is deleted.
 import { hasStatus } from "cairn-client/error";
 import { deleteRequest } from "cairn-client/requests";
 import { useState } from "preact/hooks";
@@ -19,28 +19,29 @@ interface Props {
 }
 
 export function Release({ row, onClose }: Props) {
-  const { name, index } = row;
+  const { name, index, lock } = row;
+  const [action, done] = lock ? ["Release", "released"] : ["Delete", "deleted"];
   const [stage, setStage] = useState<"looking" | "asking" | "changed" | "gone">("looking");
   const { comment, is_valid, field } = useComment();
   const run = async () => {
-    let outcome = "Released.";
+    let outcome = lock ? "Released." : "Deleted.";
     try {
       await cairn.delete(name, { index, comment });
     } catch (error) {
       if (!hasStatus(error, 412)) throw error;
       if (error.currentIndex) {
         setStage("changed");
-        throw new Error("Nothing was released: it was written meanwhile, and may have another holder. Check it first.");
+        throw new Error(`Nothing was ${done}: it was written meanwhile${lock ? ", and may have another holder" : ""}. Check it first.`);
       }
-      outcome = "It was already released or has expired.";
+      outcome = `It was already ${done} or has expired.`;
     }
     setStage("gone");
     return outcome;
   };
   return (
     <Confirm
-      title={`Release ${visibleName(name)}?`}
-      action="Release"
+      title={`${action} ${visibleName(name)}?`}
+      action={action}
       dangerous
       disabled={stage !== "asking" || !is_valid}
       onClose={() => onClose(stage === "gone")}
@@ -49,8 +50,8 @@ export function Release({ row, onClose }: Props) {
       {row.text && !isSecret(name, row.text) && <p class="mono cut">{row.masked ?? holderText(row)}</p>}
       {stage !== "gone" && (
         <p>
-          This deletes the value if its index is still {index}. If a program holds it as a lock, that keeps running until it
-          notices, while another one can already take over.
+          This deletes the value if its index is still {index}.
+          {lock && " Its holder keeps running until it notices, while another program can already take over."}
         </p>
       )}
       {(stage === "looking" || stage === "asking") && <EndsWith names={[name]} onShown={() => setStage("asking")} />}

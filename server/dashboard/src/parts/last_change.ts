@@ -14,12 +14,8 @@ export interface NamePair {
 
 /** Says how to take a change back. */
 export interface UndoDetails {
-  /** The change has copied, moved or imported values, which can have TTLs. */
-  restores_ttls?: boolean;
   /** The page follows this move after the undo. */
   way_back?: NamePair;
-  /** What a flag was before. It is written back directly, because an undo skips flags with a TTL or a lease. */
-  flag?: { name: string; text: string; word: string };
   /** Looks for a write that got no response, and returns all indexes. A reload loses it. */
   settle?: (signal: AbortSignal) => Promise<readonly number[]>;
 }

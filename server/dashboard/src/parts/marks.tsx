@@ -61,8 +61,8 @@ export function useMarks(rows: Rows): Marks {
 const reads_at_once = 16;
 
 /** As `cairn export` writes it. Pure. */
-export function exportLine({ value, index, expire, lease, name }: Value): string {
-  return `${toJson({ name, ...encodeValue(value), index, expire, lease })}\n`;
+export function exportLine({ value, index, expire, lease, lock, type, name }: Value): string {
+  return `${toJson({ name, ...encodeValue(value), index, expire, lease, lock, type })}\n`;
 }
 
 /** As a file for `cairn import`. */

@@ -55,18 +55,12 @@ function UndoButton() {
 
 interface Props {
   UndoDialog: ComponentType<{ change: Done; onClose(): void }>;
-  undoFlag(change: Done): void;
 }
 
-export function Toast({ UndoDialog, undoFlag }: Props) {
+export function Toast({ UndoDialog }: Props) {
   const done = useStore(told);
   const undone = useStore(undoing);
   useEffect(() => restoreLastChange(showAgain), []);
-  useEffect(() => {
-    if (!undone?.flag) return;
-    undoing.set(null);
-    undoFlag(undone);
-  }, [undone]);
   return (
     <>
       <div class="toast" role="status">
@@ -77,7 +71,7 @@ export function Toast({ UndoDialog, undoFlag }: Props) {
           </p>
         )}
       </div>
-      {undone && !undone.flag && <UndoDialog change={undone} onClose={() => undoing.set(null)} />}
+      {undone && <UndoDialog change={undone} onClose={() => undoing.set(null)} />}
     </>
   );
 }

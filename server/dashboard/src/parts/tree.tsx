@@ -78,7 +78,7 @@ export function TreeName({ row, prefix, onToggled }: Props) {
   const { length } = prefix === null ? "" : nestingOf(prefix, row).parent;
   // A value can have the name of its folder.
   const folder_length = row.name.length > length ? length : 0;
-  if (row.index !== 0) return <NameCell name={row.name} folder_length={folder_length} sign="file" />;
+  if (row.index !== 0) return <NameCell name={row.name} folder_length={folder_length} sign={row.lock ? "lock" : "file"} />;
   const toggle = ({ currentTarget }: { currentTarget: HTMLElement }) => {
     currentTarget.closest<HTMLElement>(".virtual")?.focus();
     setFolderOpen(row.name, !row.open);

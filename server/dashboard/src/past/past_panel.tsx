@@ -10,6 +10,7 @@ import { downloadValue } from "../editor/value_file";
 import { copyAndTell } from "../parts/copy";
 import { Menu } from "../parts/menu";
 import { SidePanel } from "../parts/side_panel";
+import { LockBadge } from "../parts/value_marks";
 import { closeValue, formatPlace, type Place } from "../base/place";
 import { timeText } from "./moments";
 import { ReadFailure } from "./read_failure";
@@ -40,6 +41,7 @@ export function PastPanel({ place, name, index }: { place: Place; name: string; 
         {past && <span>written at index {past.index}</span>}
         {past && <span>{sizeText(toBytes(past.value).length)}</span>}
         {kind && <span>{kind}</span>}
+        {past?.lock && <LockBadge />}
         {past?.expire && <span>expiry {timeText(past.expire)}</span>}
         {past?.lease && <span class="lease">tied to {visibleName(past.lease)}</span>}
       </p>

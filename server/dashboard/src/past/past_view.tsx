@@ -33,7 +33,7 @@ const columns: Column[] = [
 ];
 
 function Cells({ row, prefix, onToggled }: { row: Row; prefix: string; onToggled(): void }) {
-  const ending = row.lease !== undefined ? "with lease" : row.expire !== undefined ? "with TTL" : "";
+  const ending = row.lock ? "lock" : row.lease !== undefined ? "with lease" : row.expire !== undefined ? "with TTL" : "";
   return (
     <>
       <TreeName row={row} prefix={prefix} onToggled={onToggled} />

@@ -2,13 +2,13 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Conflict } from "cairn-client/error";
-import type { Plan, PlanEntry } from "cairn-client/plans";
+import type { Plan, PlanEntry, PlannedChange } from "cairn-client/plans";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { mayBeApplied } from "../connection/leader";
 import { BatchWriter, NeedsSteps } from "../folders/batch_writer";
-import { applyChoices, batchesOf, checkUnchanged, namesText, type Choice, type Preview } from "../folders/node_plan";
+import { applyChoices, batchesOf, changesOf, checkUnchanged, namesText, type Choice, type Preview } from "../folders/node_plan";
 import { commandLine, commentOption, TaskStatus, useObstacle, useTask } from "../folders/task";
 import { follow } from "../folders/transfer";
 import { CommentField, useComment } from "../parts/comment";
@@ -17,6 +17,7 @@ import { Dialog } from "../parts/dialog";
 import type { Done } from "../parts/last_change";
 import { useHiddenRowsQuestion, usePaging, type HiddenRow } from "../parts/out_of_sight";
 import { tell } from "../parts/toast";
+import { movedText } from "../parts/value_marks";
 import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
 import { useRead } from "./reading";
@@ -25,6 +26,7 @@ import { readOwnUndo, readRestore, type Restore } from "./restore_preview";
 /** The list has this order, with the actions that can do harm first. */
 const actions = {
   newer: { label: "newer", summary: "changed since", badge: "bad" },
+  keep: { label: "keep", summary: "without another copy", badge: "bad" },
   delete: { label: "delete", summary: "to delete", badge: "bad" },
   change: { label: "change", summary: "to change", badge: "warn" },
   restore: { label: "restore", summary: "to restore", badge: "good" },
@@ -42,11 +44,17 @@ function conflictRemark({ index, by, previous }: Conflict & PlanEntry): string {
   return `${previous ? "written again" : "deleted"}${index === undefined ? " since" : ` at index ${index}`}${by ? ` by ${by}` : ""}`;
 }
 
+function changeRemark(change: PlannedChange): string {
+  return movedText(change) || (change.type === "updated" && change.previous?.expire && !change.expire ? "loses its TTL" : "");
+}
+
+const isOnlyCopy = ({ reason }: Conflict) => reason === "only_copy";
+
 function rowsOf(plan: Plan): (NamedDifference & { action: Action })[] {
   const rowOf = (action: Action, { name, value, previous }: PlanEntry, remark: string) => ({ ...actions[action], action, name, remark, old: previous?.value ?? null, now: value ?? null });
   return [
-    ...plan.conflicts.map((conflict) => ({ ...rowOf("newer", conflict, conflictRemark(conflict)), comment: conflict.comment })),
-    ...plan.changes.map((change) => rowOf(change_actions[change.type], change, change.type === "updated" && change.previous?.expire && !change.expire ? "loses its TTL" : "")),
+    ...plan.conflicts.map((conflict) => (isOnlyCopy(conflict) ? rowOf("keep", conflict, conflict.detail) : { ...rowOf("newer", conflict, conflictRemark(conflict)), comment: conflict.comment })),
+    ...plan.changes.map((change) => rowOf(change_actions[change.type], change, changeRemark(change))),
     ...leftOut(plan).map((skipped) => rowOf("skip", skipped, skipped.detail)),
   ];
 }
@@ -64,7 +72,7 @@ function useListing(plan: Plan | undefined) {
   /** The written rows that the filter hides, and those behind "Show more" that change or delete a value. */
   const hiddenRows = (): HiddenRow[] =>
     [...groups.flatMap(({ action, items }) => (chosen === null || chosen === action ? [] : items)), ...listed.slice(paging.shown_max).filter(({ action }) => action !== "restore")]
-      .filter(({ action }) => action !== "newer" && action !== "skip")
+      .filter(({ action }) => action !== "newer" && action !== "keep" && action !== "skip")
       .map(({ name, action }) => ({ name, effect: action }));
   return { groups, listed, chosen, setChosen, paging, hiddenRows };
 }
@@ -87,13 +95,26 @@ function Rows({ groups, listed, chosen, setChosen, paging }: Listing) {
   );
 }
 
-/** Without `restoreTtls`, an undo brings back no value with a TTL. */
-const canBeUndone = ({ changes }: Plan) => !changes.some(({ expire, previous }) => expire ?? previous?.expire);
+const skip_texts: Record<string, string | undefined> = {
+  lock: "Locks are never restored, changed or deleted.",
+  lease: "Leases are left alone, and so are values whose lease has ended.",
+  expired: "A value whose time of expiry has passed stays gone.",
+  conflict: "A move is undone as a whole or not at all.",
+};
+
+function leftOutText(plan: Plan): string {
+  return [...new Set(leftOut(plan).map(({ reason }) => skip_texts[reason]))].filter(Boolean).join(" ");
+}
 
 function conflictText({ conflicts, changes }: Plan): string {
-  const changed = `${namesText(conflicts.map(({ name }) => name))} ${conflicts.length > 1 ? "have" : "has"} changed since.`;
-  const advice = changes.length > 0 ? "You can undo the rest, or" : "To do that,";
-  return `${changed} Undo never overwrites a newer change. ${advice} view the folder before this write and revert it.`;
+  const only = conflicts.filter(isOnlyCopy).map(({ name }) => name);
+  const newer = conflicts.filter((conflict) => !isOnlyCopy(conflict)).map(({ name }) => name);
+  const parts = [
+    newer.length > 0 && `${namesText(newer)} ${newer.length > 1 ? "have" : "has"} changed since. Undo never overwrites a newer change.`,
+    only.length > 0 && `Undo keeps ${namesText(only)}, because it would delete the only copy of a value.`,
+    `${changes.length > 0 ? "You can undo the rest, or" : "To undo it anyway,"} view the folder before this write and revert it.`,
+  ];
+  return parts.filter(Boolean).join(" ");
 }
 
 function emptyText(preview: Preview): string {
@@ -116,9 +137,9 @@ function Outlook({ restore: { preview, refusal, needs_command }, transactions, c
       {preview && preview.conflicts.length > 0 && <p class="warn" role="status">{conflictText(preview)}</p>}
       {preview && preview.conflicts.length + transactions === 0 && <p role="status">{emptyText(preview)}</p>}
       {preview && <Rows {...listing} />}
-      {preview && leftOut(preview).length > 0 && <p class="note">Locks, leases and other temporary values are left out: they aren't revived, changed or deleted.</p>}
+      {preview && leftOut(preview).length > 0 && <p class="note">{leftOutText(preview)}</p>}
       {preview && !refusal && transactions === 1 && (
-        <p class="note">This is one transaction{canBeUndone(preview) && ", which you can undo"}. If one of these values changes first, nothing is written.</p>
+        <p class="note">This is one transaction, which you can undo. If one of these values changes first, nothing is written.</p>
       )}
       {!refusal && transactions > 1 && (
         <p class="warn">
@@ -129,27 +150,34 @@ function Outlook({ restore: { preview, refusal, needs_command }, transactions, c
   );
 }
 
-function doneText(preview: Preview, { written, indexes }: BatchWriter<Choice>): string {
+function doneText(preview: Preview, written: number, indexes: readonly number[]): string {
   const where = indexes.length === 1 ? `in a new write at index ${indexes[0]}` : `in ${count(indexes.length)} transactions`;
   const left_out = leftOut(preview).length + preview.conflicts.length;
   return `${preview.request.action === "undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
 }
 
 async function write(preview: Preview, batches: Choice[][], comment: string | undefined, stop: AbortSignal, show: (done: number, total: number) => void): Promise<void> {
-  const total = batches.flat().length;
-  const onProgress = (written: number) => batches.length > 1 && show(written, total);
-  const writer = new BatchWriter<Choice>({ send: (choices) => applyChoices(preview, choices, comment), stop, onProgress });
-  onProgress(0);
+  const total = changesOf(batches.flat()).length;
+  // The writer counts a move once, but the dialog lists both halves.
+  let written = 0;
+  const send = async (choices: Choice[]) => {
+    const sent = await applyChoices(preview, choices, comment);
+    written += changesOf(sent.written).length;
+    return sent;
+  };
+  const onProgress = () => batches.length > 1 && show(written, total);
+  const writer = new BatchWriter<Choice>({ send, stop, onProgress });
+  onProgress();
   try {
     await checkUnchanged(preview, batches.flat(), stop);
     await writer.write(batches);
   } catch (error) {
     if (error instanceof NeedsSteps) throw error;
     const none = mayBeApplied(error) ? "" : " Nothing was written.";
-    const state = writer.written > 0 ? ` Changed ${count(writer.written)} of ${counted(total, "value")}. To finish, compare again.` : none;
+    const state = written > 0 ? ` Changed ${count(written)} of ${counted(total, "value")}. To finish, compare again.` : none;
     throw new Error(problemText(error) + state, { cause: error });
   }
-  tell(doneText(preview, writer), canBeUndone(preview) ? writer.indexes : []);
+  tell(doneText(preview, written, writer.indexes), writer.indexes);
 }
 
 interface Props {
@@ -190,7 +218,7 @@ function RestoreDialog(props: Props) {
   const { read, batches, start, is_used, is_first, task } = useRestore(props, comment);
   const restore = read.result;
   const obstacle = useObstacle();
-  const total = restore?.choices.length ?? 0;
+  const total = restore?.preview?.changes.length ?? 0;
   const is_possible = restore !== undefined && !restore.refusal && total > 0;
   const has_conflicts = Boolean(restore?.preview?.conflicts.length);
   const has_failed = is_used && task.result?.is_bad;

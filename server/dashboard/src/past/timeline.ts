@@ -1,5 +1,6 @@
 // Events, grouped by the write that caused them, and the rows that show them. Pure.
 import type { ChangesPage, Moment, PastChange } from "cairn-client/changes";
+import type { Moved } from "cairn-client/values";
 import { count, counted } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
 import { isSecret } from "../base/secrets";
@@ -8,7 +9,7 @@ export const kinds = ["created", "updated", "deleted", "expired"] as const;
 export type Kind = (typeof kinds)[number];
 
 /** Its value stays with the cluster. */
-export interface ValueEvent {
+export interface ValueEvent extends Moved {
   kind: Kind;
   name: string;
   text: string;
@@ -80,13 +81,13 @@ function changeText({ type, value, previous, expiryChanged }: PastChange, previe
 export function takePage(hole: Hole, { changes, next }: ChangesPage, bytes: number): Write[] {
   const writes = hole.begun ? [hole.begun] : [];
   for (const change of changes) {
-    const { index, name, time, by, comment } = change;
+    const { index, name, time, by, comment, movedFrom, movedTo } = change;
     if (writes.at(-1)?.index !== index) writes.push({ type: "write", index, events: [], is_whole: true, at_ms: Date.parse(time) });
     const write = writes.at(-1) as Write;
     const is_secret = isSecret(name, change.value, change.previous?.value ?? null);
     const text = changeText(change);
     const masked = changeText(change, (value) => maskedPreviewOf(value) ?? previewOf(value));
-    write.events.push({ kind: kindOf(change), name, text, masked: masked === text ? undefined : masked, is_secret });
+    write.events.push({ kind: kindOf(change), name, text, masked: masked === text ? undefined : masked, is_secret, movedFrom, movedTo });
     // Expiries have no author, and can share their index with a write.
     write.by ??= by;
     write.comment ??= comment;

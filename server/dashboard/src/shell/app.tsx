@@ -18,7 +18,6 @@ import { Sign } from "../parts/sign";
 import { MissingStore, MissingStoreNotice, StoreName } from "./store_name";
 import { useStore } from "../base/store";
 import { chooseTheme, currentTheme } from "./theme";
-import { undoFlag } from "../editor/flag_write";
 import { Toast } from "../parts/toast";
 import { ValuesView } from "../values/values_view";
 import { reloadPage } from "../base/reload";
@@ -229,7 +228,7 @@ export function App() {
       <main id="main" tabIndex={-1}>
         {must_sign_in ? <SignInPage /> : <Content here={here} />}
       </main>
-      <Toast UndoDialog={UndoOwnChange} undoFlag={undoFlag} />
+      <Toast UndoDialog={UndoOwnChange} />
     </>
   );
 }

@@ -224,7 +224,7 @@ export class FolderListing {
     this.owner.onRead(this, after === next);
   }
 
-  private apply({ type, name, value, index, expire, lease }: Change): void {
+  private apply({ type, name, value, index, expire, lease, lock }: Change): void {
     const { search } = this.owner;
     const row = this.rowName(name);
     if (!reaches(this.next, row) || value === null) return;
@@ -233,6 +233,6 @@ export class FolderListing {
       else if (this.rows.find(row) >= 0) this.rows.put({ ...folderRow(row), is_unsure: true });
     } else if (type === "deleted" || (search && !containsWords(search, name, value))) {
       this.rows.remove(name, index);
-    } else this.rows.put(rowOf({ name, value, index, expire, lease }, { at_ms: serverNow(), is_unsure: true }));
+    } else this.rows.put(rowOf({ name, value, index, expire, lease, lock }, { at_ms: serverNow(), is_unsure: true }));
   }
 }

@@ -7,7 +7,7 @@ import { searchPage, type SearchQuery } from "../base/search_page";
 import { containsWords, folderRow, nodeSearch, rowOf, type Row } from "../base/value_rows";
 
 interface ListResponse {
-  values: (JsonBytes & Expiry & { name: string; index: number; time?: string; by?: string })[];
+  values: (JsonBytes & Expiry & { name: string; index: number; lock?: boolean; time?: string; by?: string })[];
   folders?: string[];
   next?: string;
 }

@@ -27,6 +27,7 @@ import { valuesOf, type ValuesModel } from "./values_model";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { isSecret } from "../base/secrets";
 import { SecretText } from "../parts/secret_text";
+import { LockBadge } from "../parts/value_marks";
 import { FlagControl } from "./flag_controls";
 import type { SeenFlag } from "../editor/flag_write";
 import { PercentageDialog } from "../editor/roll_out";
@@ -82,6 +83,7 @@ function Cells(props: CellsProps) {
         </span>
         <TreeName row={row} prefix={prefix} onToggled={() => onSelect(row)} />
         <span class={`cell-value ${row.is_gone ? "gone" : row.is_binary ? "bytes" : ""}`} role="gridcell">
+          {row.lock && !row.is_gone && <LockBadge />}
           {row.is_gone ? "no longer in this list" : <RowValue {...props} />}
         </span>
         <span class="cell-expire" role="gridcell">
