@@ -55,7 +55,7 @@ quickScenario("copy: a folder is compared, what is ticked is applied, and one un
   const before = await contents(client);
   await begin(page, "Copy to…", "prod");
   await says(page, "This is one transaction");
-  same(await page.locator(".preview-counts button").allTextContents(), ["4 changed", "3 new", "2 only there", "3 left alone", "1 equal"], "counts");
+  same(await page.locator(".preview-counts button").allTextContents(), ["4 changed", "4 new", "2 only there", "2 left alone", "1 equal"], "counts");
   for (const name of ["password", "url"]) await page.locator(".copy-row .preview-name").getByText(name).click();
   await says(page, "Passwords are hidden.");
   good(!(await dialog(page).innerHTML()).includes("hunter"), "no password is shown");
@@ -64,9 +64,9 @@ quickScenario("copy: a folder is compared, what is ticked is applied, and one un
   await page.getByLabel("Copy kept").uncheck();
   await page.getByLabel("Delete old", { exact: true }).check();
   const began_ms = Date.now();
-  await press(page, "Copy 6 values, delete 1");
-  await toast(page).getByText("Copied 6 values from stage/ to prod/. Deleted 1 value in prod/.").waitFor();
-  const wanted = { empty: "", host: "db-2", kept: "old", offer: "sale", older: "y", password: "hunter2", same: "1", url: "redis://u:hunter3@b", "\udcff": [0, 255] };
+  await press(page, "Copy 7 values, delete 1");
+  await toast(page).getByText("Copied 7 values from stage/ to prod/. Deleted 1 value in prod/.").waitFor();
+  const wanted = { empty: "", host: "db-2", kept: "old", offer: "sale", older: "y", password: "hunter2", same: "1", tied: "", url: "redis://u:hunter3@b", "\udcff": [0, 255] };
   same(Object.entries(await contents(client, "prod/")), Object.entries(wanted).map(([name, value]) => [`prod/${name}`, value]), "the target");
   const [original, copy] = await Promise.all(["stage/offer", "prod/offer"].map(async (name) => Date.parse((await client.get(name)).expire)));
   // The page knows the cluster's clock to 1.5 s.
@@ -277,13 +277,14 @@ scenario("copy: an undo restores two values that each fill a request", async (br
   await close();
 });
 
-scenario("copy: a lock with a long TTL is known by its name", async (browser) => {
+scenario("copy: a rename leaves locks, and moves settings whose names or TTLs look like locks", async (browser) => {
   const { client, page, close } = await prepare(browser, { "a/leader": "", "a/locks/timeout": "" }, "#/values?prefix=a/");
-  for (const name of ["a/locks/report", "a/job.lock", "a/block", "b/leader"]) await client.set(name, "me", { ttl: "1h" });
+  for (const name of ["a/locks/report", "a/job.lock"]) await client.set(name, "me", { ttl: "4m" });
+  for (const name of ["a/backup", "b/leader"]) await client.set(name, "me", { ttl: "90d", create: true });
   await begin(page, "Rename…", "b/");
   await press(page, /^Rename \d/);
   await dialog(page).waitFor({ state: "detached" });
-  same(Object.keys(await contents(client)), ["a/job.lock", "a/leader", "a/locks/report", "b/block", "b/leader", "b/locks/timeout"], "names");
+  same(Object.keys(await contents(client)), ["a/backup", "a/leader", "b/job.lock", "b/leader", "b/locks/report", "b/locks/timeout"], "names");
   await close();
 });
 

@@ -128,7 +128,7 @@ scenario("flags: lists, feeds and previews hide secrets until asked, and the pas
   await page.getByRole("option", { name: "DB_PASSWORD" }).waitFor();
   await checkHidden(page, "the palette");
 
-  for (const place of ["values?search=password", `values?at=${index}`, "locks", "events"]) {
+  for (const place of ["values?search=password", `values?at=${index}`, "locks?only=settings", "events"]) {
     await page.goto(`${cluster.base}/#/${place}`);
     await page.reload();
     await checkHidden(page, place);

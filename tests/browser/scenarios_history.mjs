@@ -59,14 +59,14 @@ scenario("history: a revert leaves out locks and leases, and takes back override
   const cairn = connect(cluster.base);
   const putAll = (values) => cairn.txn(Object.entries(values).map(([name, more]) => ({ put: { name: `a/${name}`, value: "1", ...more } })));
   await cairn.set("lease", "");
-  const { index } = await putAll({ gone: {}, lock: { ttl: "1h" }, same: {}, taken: {}, tied: { lease: "lease" }, override: {} });
+  const { index } = await putAll({ gone: {}, lock: { ttl: "1h", create: true }, same: {}, taken: {}, tied: { lease: "lease" }, override: {} });
   await cairn.txn(["gone", "lock", "taken", "tied"].map((name) => ({ delete: { name: `a/${name}` } })));
-  await putAll({ holder: {}, live: { lease: "a/holder" }, new: {}, same: {}, taken: { ttl: "1h" }, override: { value: "debug", ttl: "1h" } });
+  await putAll({ holder: {}, live: { lease: "a/holder", create: true }, new: {}, same: {}, taken: { ttl: "1h", create: true }, override: { value: "debug", ttl: "1h" } });
   const { page, close } = await open(browser, cluster, `#/values?prefix=a/&at=${index}`);
   await button(page, "Revert to this…").click();
-  await button(page, "Revert 3 changes").waitFor();
+  await button(page, "Revert 4 changes").waitFor();
   const rows = await dialog(page).locator("summary").evaluateAll((found) => found.map(({ children }) => `${children[0].textContent} ${children[1].textContent}`));
-  equal(rows.join(), "delete a/new,change a/override,restore a/gone,skip a/holder,skip a/live,skip a/lock,skip a/taken,skip a/tied", "rows");
+  equal(rows.join(), "delete a/new,change a/override,restore a/gone,restore a/tied,skip a/holder,skip a/live,skip a/lock,skip a/taken", "rows");
   await dialog(page).getByText("loses its TTL").waitFor();
   await close();
 });

@@ -103,7 +103,7 @@ scenario("marks: export and import keep locks, settings and types", async (brows
   await cairn.set("a/pin", "1234", { type: "string" });
   await cairn.set("a/promo", "on", { ttl: "1h" });
   await row(page, "a/promo").waitFor();
-  await choose(page, "Actions for this list", "Export…");
+  await choose(page, "Actions for this list", "Export");
   await page.evaluate(() => delete Window.prototype.showSaveFilePicker && delete window.showSaveFilePicker);
   const downloading = page.waitForEvent("download");
   await button(dialog(page), "Export").click();
@@ -172,7 +172,8 @@ scenario("marks: typed text brings a deleted setting back with its expiry, but n
     await cairn.set(name, "old", options);
     await show(page, name);
     await field(page).fill("typed");
-    const deleted = await cairn.delete(name);
+    const deleted = await cairn.get(name);
+    await cairn.delete(name);
     await page.keyboard.press("Control+s");
     await button(page, "Create again from your version").click();
     return deleted;
