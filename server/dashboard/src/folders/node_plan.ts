@@ -28,8 +28,6 @@ export interface Choice {
 
 const entriesOf = ({ changes, skipped, conflicts }: Plan): PlanEntry[] => [...skipped, ...conflicts, ...changes];
 
-const distinct = <Entry extends PlanEntry>(entries: Entry[]) => [...new Map(entries.map((entry) => [entry.name, entry])).values()];
-
 /** Returns the names that these writes have changed, or none if the page can't hold their plan. */
 async function readChangedNames(nodes: Nodes, indexes: readonly Indexes[], signal: AbortSignal | undefined): Promise<string[]> {
   const names = new Set<string>();
@@ -59,10 +57,16 @@ async function* dryRunPages(nodes: Nodes, request: PlanRequest): AsyncGenerator<
     const names = request.names ?? (await readChangedNames(nodes, request.indexes, request.signal));
     if (names.length <= 1) throw error;
     let { plannedAt } = request;
+    // One name of a move selects both, so the first part can have names of the second.
+    const seen = new Set<string>();
+    const isNew = ({ name }: PlanEntry) => !seen.has(name);
     for (const half of splitAtLeastOnce([[...names]])) {
-      for await (const page of dryRunPages(nodes, { ...request, names: half, plannedAt })) {
+      const unseen = half.filter((name) => !seen.has(name));
+      if (unseen.length === 0) continue;
+      for await (const page of dryRunPages(nodes, { ...request, names: unseen, plannedAt })) {
         plannedAt ??= page.index;
-        yield page;
+        yield { ...page, changes: page.changes.filter(isNew), skipped: page.skipped.filter(isNew), conflicts: page.conflicts.filter(isNew) };
+        for (const { name } of entriesOf(page)) seen.add(name);
       }
     }
   }
@@ -86,8 +90,6 @@ export async function readPreview(request: PlanRequest, signal: AbortSignal): Pr
     throw error;
   }
   const plan = joinedPlan(pages);
-  // If an undo is read in parts, each part has both halves of its moves.
-  if (request.action === "undo") return { ...plan, changes: distinct(plan.changes), skipped: distinct(plan.skipped), conflicts: distinct(plan.conflicts), request };
   // A moment such as "10m" would move.
   return { ...plan, request: request.action === "revert" ? { ...request, to: plan.to ?? request.to } : request };
 }
