@@ -123,14 +123,15 @@ scenario("marks: export and import keep locks, settings and types", async (brows
 scenario("marks: an import compares the marks, and rejects a wrong one", async () => {
   const { readImport, planImport } = await load("folders/import_reader.ts", "folders/import_plan.ts");
   const read = (members) => readImport("a.ndjson", Buffer.from(JSON.stringify({ name: "a", value: "1", ...members })));
-  const action = (members, current) => planImport(read(members).entries, new Map([["a", { value: "1", ...current }]]), true, 0);
+  const action = (members, current) =>
+    planImport(read(members).entries, new Map([["a", { value: "1", ...current }]]), true, 0)[0].action;
   const cases = [
     [{ type: "string" }, {}, "change"],
     [{ type: "created" }, { type: "other" }, "unchanged"],
     [{}, { lock: true }, "change"],
     [{ lock: true }, { lock: true }, "unchanged"],
   ];
-  for (const [members, current, expected] of cases) equal(action(members, current)[0].action, expected, JSON.stringify(members));
+  for (const [members, current, expected] of cases) equal(action(members, current), expected, JSON.stringify(members));
   equal(read({ lock: "yes" }).faults[0].text, '"lock" must be true or false', "the error");
 });
 
@@ -253,7 +254,8 @@ scenario("marks: the history continues across moves, as far as the token can rea
   await cairn.rename("team/b", "team/c");
   await cairn.set("team/b", "another value");
   const body = JSON.stringify({ name: "team", grants: [{ prefix: "team/", access: "write" }] });
-  const team = await cairn.request({ method: "POST", path: "/v1/tokens", headers: { "Content-Type": "application/json" }, body });
+  const headers = { "Content-Type": "application/json" };
+  const team = await cairn.request({ method: "POST", path: "/v1/tokens", headers, body });
   const views = [
     [cluster.token, "Current value,moved,updated,updated,moved,created"],
     [team.token, "Current value,moved,updated,updated,created"],
@@ -270,7 +272,7 @@ scenario("marks: the history continues across moves, as far as the token can rea
       await timeline(page).locator(`button:has(small:text-is("${index}"))`).click();
       await button(page, "Restore").click();
       const restored = await written(cairn, "team/c", "7");
-      same([expiresAlike(restored, earlier), restored.type, restored.lock], [true, "string", undefined], "the restored version");
+      same([expiresAlike(restored, earlier), restored.type, restored.lock], [true, "string", undefined], "the version");
       equal((await cairn.get("team/b")).value, "another value", "the old name");
     }
     await close();

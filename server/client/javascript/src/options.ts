@@ -45,8 +45,15 @@ export const read_rules = { consistency: oneOf("linearizable", "lease", "local")
 export const get_rules = { at: a_moment, ...read_rules };
 export const list_rules = { search: a_text, ...get_rules };
 export const changes_rules = { prefix: a_name, since: a_moment, until: a_moment, by: a_text, ...read_rules };
-const mark_rules = { lock: a_boolean, type: oneOf("string", "other") };
-const put_rules = { ttl: a_duration, lease: a_name, keepExpiry: a_boolean, index: an_index, create: a_boolean, ...mark_rules };
+const put_rules = {
+  ttl: a_duration,
+  lease: a_name,
+  keepExpiry: a_boolean,
+  index: an_index,
+  create: a_boolean,
+  lock: a_boolean,
+  type: oneOf("string", "other"),
+};
 export const set_rules = { ...put_rules, index: either(an_index, oneOf("*")), ...write_rules };
 export const watch_rules = { prefix: a_boolean, onSynced: a_function, onConnection: a_function, ...call_rules };
 export const events_rules = { cursor: a_string, cluster: a_string, ...watch_rules };

@@ -31,7 +31,8 @@ export function Release({ row, onClose }: Props) {
       if (!hasStatus(error, 412)) throw error;
       if (error.currentIndex) {
         setStage("changed");
-        throw new Error(`Nothing was ${done}: it was written meanwhile${lock ? ", and may have another holder" : ""}. Check it first.`);
+        const holder = lock ? ", and may have another holder" : "";
+        throw new Error(`Nothing was ${done}: it was written meanwhile${holder}. Check it first.`);
       }
       outcome = `It was already ${done} or has expired.`;
     }
