@@ -142,7 +142,7 @@ scenario("rules: lists, events and previews hide passwords inside values", async
   await page.getByRole("treegrid").press("ArrowDown");
   await page.clock.runFor(500);
   good(page.url().endsWith("name=A"), "an arrow key opened a value with a password");
-  for (const place of ["values", "values?search=redis", `values?at=${index}`, "locks", "events"]) {
+  for (const place of ["values", "values?search=redis", `values?at=${index}`, "locks?only=settings", "events"]) {
     await page.goto(`${cluster.base}/#/${place}`);
     await page.reload();
     await checkHidden(place);
