@@ -14,6 +14,7 @@ client_data_sources = files(
   'documents/document.cc',
   'documents/document_writer.cc',
   'documents/json_document.cc',
+  'documents/literals.cc',
   'documents/setting.cc',
   'documents/syntax_check.cc',
   'documents/toml_document.cc',

@@ -116,21 +116,15 @@ class ExportCommand final : public ClusterCommand {
             throw Failure("there are no values under " + server::in_quotes(folder_.prefix) +
                           "; to keep only the defaults, add --allow-empty");
         }
-        std::vector<exporting::Values> values;
         for (std::size_t i = 0; i < folders.size(); ++i) {
             if (folders[i].empty() && (is_settings() || folders.size() > 1)) {
                 complain("there are no values under " + server::in_quotes(prefixes_[i]));
             }
-            values.push_back(bytes_of(std::move(folders[i])));
         }
         if (is_settings()) {
-            return exporting::export_settings(settings_, folder_, std::move(values), session);
+            return exporting::export_settings(settings_, folder_, std::move(folders), session);
         }
-        StoredValues files;
-        for (auto& [rest, bytes] : exporting::with_defaults(std::move(values), false)) {
-            files.try_emplace(files.end(), rest)->second.bytes = std::move(bytes);
-        }
-        return export_folder(folder_, std::move(files), session);
+        return export_folder(folder_, exporting::with_defaults(std::move(folders), false), session);
     }
 
     ListValues request_;

@@ -62,12 +62,11 @@ class SyncCommand final : public ClusterCommand {
 
     int run(Session& session) override {
         auto settings = options_.file.empty()
-                            ? importing::NamedSettings()
+                            ? FileSettings()
                             : importing::read_settings_by_name(
                                   options_.file, format_,
                                   {.names = profiles_, .refuses_unknown = options_.prune});
-        return sync_folder(options_, std::move(settings.values), settings.toml_literals, writing_,
-                           session);
+        return sync_folder(options_, std::move(settings), writing_, session);
     }
 
     std::string format_;

@@ -103,17 +103,26 @@ std::string_view setting_text(std::string_view bytes) {
 const DocumentNode* parse_list_value(std::string_view bytes, Document& owner,
                                      std::size_t depth_max) {
     const std::string_view text = server::flag_text(bytes);
+    return text == "{}" || text.substr(skip_blanks(Syntax::json, text, 0)).starts_with('[')
+               ? parse_nested_value(bytes, owner, depth_max)
+               : nullptr;
+}
+
+const DocumentNode* parse_nested_value(std::string_view bytes, Document& owner,
+                                       std::size_t depth_max) {
+    const std::string_view text = server::flag_text(bytes);
+    const std::string_view content = text.substr(skip_blanks(Syntax::json, text, 0));
     // A pattern for paths, such as [/**/], only looks like a list with a comment.
     const bool is_pattern =
-        text.starts_with("[/") && text.find_first_of(" \n\",") == std::string_view::npos;
-    if ((text != "{}" && !text.substr(skip_blanks(Syntax::json, text, 0)).starts_with('[')) ||
-        is_pattern || text.size() > document_bytes_max()) {
+        text.substr(0, 2).ends_with('/') && text.find_first_of(" \n\",") == std::string_view::npos;
+    if (!(content.starts_with('[') || content.starts_with('{')) || is_pattern ||
+        text.size() > document_bytes_max()) {
         return nullptr;
     }
     Document document;
-    const bool is_list = !parse_document(Syntax::json, text, &document) &&
-                         is_plain_tree(*document.root(), depth_max);
-    return is_list ? &copy_tree(*document.root(), owner) : nullptr;
+    const bool is_nested = !parse_document(Syntax::json, text, &document) &&
+                           is_plain_tree(*document.root(), depth_max);
+    return is_nested ? &copy_tree(*document.root(), owner) : nullptr;
 }
 
 const DocumentNode& read_setting(std::string_view bytes, Document& owner, bool as_string,

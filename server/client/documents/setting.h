@@ -21,6 +21,10 @@ std::string_view setting_text(std::string_view bytes);
 const DocumentNode* parse_list_value(std::string_view bytes, Document& owner,
                                      std::size_t depth_max = document_depth_max);
 
+// The same, but a JSON map may also have members.
+const DocumentNode* parse_nested_value(std::string_view bytes, Document& owner,
+                                       std::size_t depth_max = document_depth_max);
+
 // Returns the value as a list, a literal or a string. With `as_string`, it is never a literal.
 const DocumentNode& read_setting(std::string_view bytes, Document& owner, bool as_string = false,
                                  std::size_t depth_max = document_depth_max);
@@ -43,8 +47,8 @@ bool is_yaml_boolean(std::string_view text);
 bool is_yaml_date(std::string_view text);
 // Whether a common parser of YAML 1.1 or 1.2 reads the unquoted text as anything but a string.
 bool has_implicit_type(std::string_view text);
-// Whether the node is such a text, like False or 010, or else a date of TOML. Cairn stores these
-// like strings, so only a template can say that they have no quotes.
+// Whether the node is such a text, like False or 010, or else a date of TOML. Within a list,
+// Cairn stores these as strings, so only a template can say that they have no quotes.
 bool is_implicitly_typed(const DocumentNode& node);
 
 // Returns the JSON that Cairn stores for a list.

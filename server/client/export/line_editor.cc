@@ -115,7 +115,7 @@ void update_line(const ParsedFile& file, const Entry& entry, const std::string& 
 void edit_lines(const ParsedFile& file, const Changes& changes, TextEdits& edits) {
     const std::vector<Entry>& entries = file.entries();
     for (const auto& [ordinal, value] : changes.updated) {
-        update_line(file, entries[ordinal], value, edits);
+        update_line(file, entries[ordinal], value.bytes, edits);
     }
     for (const std::size_t ordinal : changes.removed) {
         edits.remove_lines(entries[ordinal].name_offset, entries[ordinal].value_span.end);
@@ -141,8 +141,8 @@ void edit_lines(const ParsedFile& file, const Changes& changes, TextEdits& edits
             is_exported = file.format() == Format::env &&
                           edits.text().substr(previous.name_offset).starts_with("export ");
         }
-        edits.insert_lines(at,
-                           (is_exported ? "export " : "") + assignment(file, name, value) + "\n");
+        edits.insert_lines(
+            at, (is_exported ? "export " : "") + assignment(file, name, value.bytes) + "\n");
     }
 }
 

@@ -7,7 +7,6 @@
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
 #include "server/client/import/input.h"
-#include "server/client/values/listing.h"
 
 namespace cairn::client::exporting {
 namespace {

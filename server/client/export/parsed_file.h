@@ -11,6 +11,7 @@
 #include "server/client/documents/utf16.h"
 #include "server/client/export/text_edits.h"
 #include "server/client/import/profiles.h"
+#include "server/client/values/listing.h"
 
 namespace cairn::client::exporting {
 
@@ -20,8 +21,15 @@ using Member = DocumentNode::Member;
 using Kind = DocumentNode::Kind;
 using Style = DocumentNode::Style;
 
-// The bytes of each value, by the rest of its name after the prefix.
-using Values = std::map<std::string, std::string>;
+// An export uses only their bytes and types.
+using Values = StoredValues;
+
+// Whether a key of the map `names` is below the folder `name`.
+template <class Map>
+bool is_folder_in(const Map& names, const std::string& name) {
+    const auto below = names.lower_bound(name + "/");
+    return below != names.end() && below->first.starts_with(name + "/");
+}
 
 // The part of a file that counts with some Spring profiles.
 struct Selection {
@@ -32,7 +40,7 @@ struct Selection {
 
 // What an export changes in a file.
 struct Changes {
-    std::map<std::size_t, std::string> updated;  // by the ordinal of the entry
+    std::map<std::size_t, StoredValue> updated;  // by the ordinal of the entry
     std::set<std::size_t> removed;
     Values added;
     // The documents that can take additions. The first of several that fit equally gets them.

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <filesystem>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "server/client/export/defaults.h"
 #include "server/client/export/file_diff.h"
 #include "server/client/export/settings_text.h"
+#include "server/client/export/value_types.h"
 #include "server/client/export/warnings.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/export_folder.h"
@@ -26,14 +28,13 @@ class SettingsExport {
           folders_(std::move(folders)),
           text_{.format = options.format.value_or(Format::json),
                 .prefix = folder_.prefix,
-                .profiles = {.names = options.profiles, .refuses_unknown = true},
-                .as_strings = options.as_strings} {}
+                .profiles = {.names = options.profiles, .refuses_unknown = true}} {}
 
     int run(Session& session) {
         read_template();
         Values values = take_excluded();
-        std::ranges::for_each(values,
-                              [this](const auto& each) { text_.excluded.insert(each.first); });
+        std::set<std::string> excluded;
+        std::ranges::for_each(values, [&](const auto& each) { excluded.insert(each.first); });
         // The likely cause is a misspelled prefix, or a cluster without its data.
         if (!options_.output.empty() && !folder_.allow_empty &&
             std::ranges::all_of(folders_, &Values::empty)) {
@@ -45,8 +46,11 @@ class SettingsExport {
         Values stored =
             text_.format == Format::env ? variables() : with_defaults(std::move(folders_), true);
         values.merge(stored);
-        if (file_ && !is_edited_) {  // a short file of the user's can look like an export by chance
-            warn_of_lost_types(*file_, values, text_);
+        if (const std::optional<Syntax> syntax = syntax_of(text_.format)) {
+            adopt_types(*syntax, selected_, values);
+            if (options_.as_strings) {
+                make_strings(excluded, values);
+            }
         }
         warn_of_compose_variables(
             options_.output.empty() ? options_.template_path : options_.output, file_.get(), values,
@@ -94,13 +98,15 @@ class SettingsExport {
                 std::ranges::any_of(file_->entries(), [&](const Entry& entry) {
                     return variable_name(entry.name, options_.variables.style) != entry.name;
                 });
-            const bool is_sorted =
-                is_sorted_text(*file_, text_) ||
-                (text_.as_strings && is_sorted_text(*file_, {.format = text_.format}));
-            is_edited_ = !file_->bytes().empty() && (has_other_names || !is_sorted);
+            is_edited_ = !file_->bytes().empty() && (has_other_names || !is_sorted_text(*file_));
         }
-        if (file_ && (is_edited_ || !folder_.excluded.empty() || text_.format == Format::env)) {
+        // A sorted file supplies types too, because a short file of the user's can look like one.
+        if (file_ && (is_edited_ || !folder_.excluded.empty())) {
             selected_ = file_->select(text_.profiles);
+        } else if (file_) {
+            for (const Entry& entry : file_->entries()) {
+                selected_.settings[entry.name].push_back(&entry);
+            }
         }
     }
 
@@ -121,7 +127,7 @@ class SettingsExport {
                 (setting.first.find(ignore_file_name) != std::string::npos &&
                  !folders_.front().contains(setting.first));
             if (may_be_excluded && is_excluded(setting)) {
-                kept[setting.first] = setting.second.back()->value;
+                kept[setting.first].bytes = setting.second.back()->value;
             }
         }
         if (!folder_.excluded.empty()) {
@@ -146,26 +152,33 @@ class SettingsExport {
     void keep_variable(const std::string& rest, Values& kept) const {
         const auto setting = selected_.settings.find(variable_name(rest, options_.variables.style));
         if (setting != selected_.settings.end()) {
-            kept[setting->first] = setting->second.back()->value;
+            kept[setting->first].bytes = setting->second.back()->value;
         }
     }
 
-    Values variables() const {
+    Values variables() {
         Variables present;
         for (const auto& [name, entries] : selected_.settings) {
             present[name] = entries.back()->value;
         }
+        std::vector<ValuesByRest> folders;
+        for (Values& values : folders_) {
+            folders.push_back(bytes_of(std::move(values)));
+        }
         Faults faults;
-        Variables variables =
-            make_file_variables(options_.variables, folders_, std::move(present), faults);
+        Values variables;
+        for (auto& [name, text] :
+             make_file_variables(options_.variables, folders, std::move(present), faults)) {
+            variables[name].bytes = std::move(text);
+        }
         faults.throw_if_any("nothing was written");
         return variables;
     }
 
     void find_secret_names() {
         for (std::size_t i = 0; i < folders_.size(); ++i) {
-            for (const auto& [rest, bytes] : folders_[i]) {
-                if (is_secret(options_.variables.prefixes[i] + rest, bytes)) {
+            for (const auto& [rest, value] : folders_[i]) {
+                if (is_secret(options_.variables.prefixes[i] + rest, value.bytes)) {
                     secret_names_.insert({rest, variable_name(rest, options_.variables.style)});
                 }
             }

@@ -6,6 +6,7 @@
 
 #include "server/base/expected.h"
 #include "server/client/documents/document_writer.h"
+#include "server/client/documents/literals.h"
 #include "server/client/documents/setting.h"
 #include "server/client/export/line_editor.h"
 #include "server/client/export/same_meaning.h"
@@ -25,12 +26,9 @@ constexpr const char* result_name = "the export";
 // `sync` stores a table without members as {} or as an empty value. That gives way when the table
 // gets members, unless the template has both, as keys with slashes.
 void drop_filled_tables(const Selection& selected, Values& values) {
-    const auto is_folder_in = [](const auto& names, const std::string& name) {
-        const auto below = names.lower_bound(name + "/");
-        return below != names.end() && below->first.starts_with(name + "/");
-    };
     std::erase_if(values, [&](const auto& value) {
-        const auto& [name, bytes] = value;
+        const std::string& name = value.first;
+        const std::string& bytes = value.second.bytes;
         return (bytes.empty() || bytes == "{}") && is_folder_in(values, name) &&
                !(selected.settings.contains(name) && is_folder_in(selected.settings, name));
     });
@@ -61,12 +59,13 @@ void remove_missing(const ParsedFile& file, const Selection& selected, const Val
     }
 }
 
-// With --strings, a setting needs quotes even if its text is unchanged.
-bool lacks_quotes(const Entry& entry, const TextOptions& options) {
-    const std::optional<Syntax> syntax = syntax_of(options.format);
-    return options.as_strings && syntax && entry.node->is_scalar() &&
-           entry.node->kind != Kind::null && type_of(*syntax, *entry.node) != ValueType::string &&
-           !options.excluded.contains(entry.name);
+bool is_unchanged(Format format, const Entry& entry, const StoredValue& value) {
+    const std::optional<Syntax> syntax = syntax_of(format);
+    const bool is_string = syntax && value.type == fsm::ValueType::string;
+    if (syntax && is_string != (type_of(*syntax, *entry.node) == NodeType::string)) {
+        return false;
+    }
+    return is_string ? value.bytes == entry.value : is_same_setting(value.bytes, entry.value);
 }
 
 Changes find_changes(const ParsedFile& file, const Selection& selected, const Values& values,
@@ -75,13 +74,13 @@ Changes find_changes(const ParsedFile& file, const Selection& selected, const Va
     if (!options.profiles.names.empty()) {  // an addition then affects the fewest other profiles
         std::ranges::reverse(changes.documents);
     }
-    for (const auto& [name, bytes] : values) {
+    for (const auto& [name, value] : values) {
         const auto setting = selected.settings.find(name);
         if (setting == selected.settings.end()) {
-            changes.added.emplace_hint(changes.added.end(), name, bytes);
+            changes.added.emplace_hint(changes.added.end(), name, value);
         } else if (const Entry& entry = *setting->second.back();
-                   !is_same_setting(bytes, entry.value) || lacks_quotes(entry, options)) {
-            changes.updated[entry.ordinal] = bytes;
+                   !is_unchanged(file.format(), entry, value)) {
+            changes.updated[entry.ordinal] = value;
         }
     }
     if (changes.documents.empty() && !file.entries().empty() && !changes.added.empty()) {
@@ -92,26 +91,32 @@ Changes find_changes(const ParsedFile& file, const Selection& selected, const Va
     return changes;
 }
 
+// NestedEdit compares lists, because TOML reorders and respells their parts.
+bool has_value(std::optional<Syntax> syntax, const Entry& entry, const std::string& bytes) {
+    return is_same_setting(bytes, entry.value) ||
+           (syntax && (!entry.node->is_scalar() || is_same_literal(*syntax, bytes, entry.value)));
+}
+
 // This is the view of `cairn sync`, in which one setting can also change which documents apply.
 void check_values(const ParsedFile& result, const Values& values, const TextOptions& options) {
-    const Selection found = result.select({.names = options.profiles.names});
+    const std::optional<Syntax> syntax = syntax_of(result.format());
+    auto found = result.select({.names = options.profiles.names}).settings;
     std::set<std::string> wrong;
-    for (const auto& [name, bytes] : values) {
-        const auto setting = found.settings.find(name);
-        const Entry* const entry =
-            setting == found.settings.end() ? nullptr : setting->second.back();
-        // NestedEdit compares lists, because TOML reorders and respells their parts.
-        if (entry == nullptr || !((entry->node != nullptr && entry->node->kind == Kind::list) ||
-                                  is_same_setting(bytes, entry->value) ||
-                                  (importing::is_toml_literal(result.format(), *entry) &&
-                                   read_toml_literal(setting_text(bytes)) == entry->value))) {
+    for (const auto& [name, value] : values) {
+        Document owner;
+        if (const auto setting = found.extract(name)) {
+            if (!has_value(syntax, *setting.mapped().back(), value.bytes)) {
+                wrong.insert(options.prefix + name);
+            }
+        } else if (is_folder_in(found, name) && parse_nested_value(value.bytes, owner) != nullptr) {
+            // NestedEdit has compared the map, in which sync sees several settings.
+            found.erase(found.lower_bound(name + "/"), found.lower_bound(name + char{'/' + 1}));
+        } else {
             wrong.insert(options.prefix + name);
         }
     }
-    for (const auto& [name, entries] : found.settings) {
-        if (!values.contains(name)) {
-            wrong.insert(options.prefix + name);
-        }
+    for (const auto& [name, entries] : found) {
+        wrong.insert(options.prefix + name);
     }
     if (!wrong.empty()) {
         throw Failure("nothing was written, because the export would be wrong for " +
@@ -124,8 +129,8 @@ std::string text_with_lines(const ParsedFile& file, Changes changes) {
         const auto read = [](std::string& bytes) {
             bytes = setting_text(bytes).empty() ? bytes : flat_setting(bytes);
         };
-        std::ranges::for_each(changes.updated, [&](auto& value) { read(value.second); });
-        std::ranges::for_each(changes.added, [&](auto& value) { read(value.second); });
+        std::ranges::for_each(changes.updated, [&](auto& value) { read(value.second.bytes); });
+        std::ranges::for_each(changes.added, [&](auto& value) { read(value.second.bytes); });
     }
     TextEdits edits(file.text());
     edit_lines(file, changes, edits);
@@ -230,7 +235,7 @@ std::string sorted_text(Values values, const TextOptions& options) {
         return edited_text(ParsedFile("", "", options.format), {}, std::move(values),
                            {.format = options.format, .prefix = options.prefix});
     }
-    TreeBuilder builder(*syntax, options.prefix, options.as_strings);
+    TreeBuilder builder(*syntax, options.prefix);
     drop_filled_tables({}, values);
     const DocumentNode& wanted = builder.build(values);
     std::string text = document_text(*syntax, wanted);
@@ -241,24 +246,24 @@ std::string sorted_text(Values values, const TextOptions& options) {
         throw Failure("nothing was written, because this format can't represent the values" +
                       (error ? ": " + error->text : ""));
     }
-    warn_of_doubts(builder, false);
+    warn_of_doubtful_keys(builder, false);
     return text;
 }
 
-bool is_sorted_text(const ParsedFile& file, const TextOptions& options) {
+bool is_sorted_text(const ParsedFile& file) {
     Values values;
     for (const Entry& entry : file.entries()) {
         if (is_folder_marker(entry.name, entry.value) ||
-            !values.emplace(entry.name, entry.value).second) {
+            !values.emplace(entry.name, StoredValue{.bytes = entry.value, .type = entry.type})
+                 .second) {
             return false;
         }
     }
-    const std::optional<Syntax> syntax = syntax_of(options.format);
+    const std::optional<Syntax> syntax = syntax_of(file.format());
     try {
         return file.bytes() ==
-               (syntax ? document_text(*syntax,
-                                       TreeBuilder(*syntax, "", options.as_strings).build(values))
-                       : text_with_lines(ParsedFile("", "", options.format), {.added = values}));
+               (syntax ? document_text(*syntax, TreeBuilder(*syntax, "").build(values))
+                       : text_with_lines(ParsedFile("", "", file.format()), {.added = values}));
     } catch (const Failure&) {
         return false;  // only a template can have these values
     }
@@ -275,9 +280,9 @@ std::string edited_text(const ParsedFile& file, const Selection& selected, Value
     }
     std::unique_ptr<ParsedFile> result;
     if (const std::optional<Syntax> syntax = syntax_of(file.format())) {
-        TreeBuilder builder(*syntax, options.prefix, options.as_strings);
+        TreeBuilder builder(*syntax, options.prefix);
         result = NestedEdit(file, *syntax, builder.revise(file, changes)).run();
-        warn_of_doubts(builder, true);
+        warn_of_doubtful_keys(builder, true);
     } else {
         result = std::make_unique<ParsedFile>(result_name, text_with_lines(file, changes),
                                               file.format());

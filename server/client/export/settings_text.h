@@ -3,7 +3,6 @@
 // For the main thread. Prints warnings, and throws Failure.
 #pragma once
 
-#include <set>
 #include <string>
 
 #include "server/client/export/parsed_file.h"
@@ -14,17 +13,15 @@ struct TextOptions {
     Format format = Format::json;
     std::string prefix;  // only messages show it
     importing::Profiles profiles;
-    bool as_strings = false;
-    std::set<std::string> excluded;  // the template's settings that stay as they are
 };
 
 // Returns a file with sorted keys. For .env, `values` has the names of the variables.
 std::string sorted_text(Values values, const TextOptions& options);
 
 // Whether the file is exactly what sorted_text() gives for its own values.
-bool is_sorted_text(const ParsedFile& file, const TextOptions& options);
+bool is_sorted_text(const ParsedFile& file);
 
-// Returns the file with `values` instead of its `selected` settings.
+// Returns the file with `values` instead of its `selected` settings. Call adopt_types() first.
 std::string edited_text(const ParsedFile& file, const Selection& selected, Values values,
                         const TextOptions& options);
 

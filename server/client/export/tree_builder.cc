@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "fsm/text.h"
-#include "server/client/documents/setting.h"
 #include "server/client/export/value_revision.h"
 
 namespace cairn::client::exporting {
@@ -72,19 +71,15 @@ void TreeBuilder::refuse(const std::string& name, const std::string& cause) cons
     throw Failure(server::in_quotes(prefix_ + name) + " " + cause);
 }
 
-const DocumentNode& TreeBuilder::leaf(const std::string& name, const std::string& bytes,
+const DocumentNode& TreeBuilder::leaf(const std::string& name, const StoredValue& value,
                                       const DocumentNode* old, std::size_t depth) {
-    if (!fsm::is_valid_utf8(name) || !fsm::is_valid_utf8(bytes)) {
+    if (!fsm::is_valid_utf8(name) || !fsm::is_valid_utf8(value.bytes)) {
         refuse(name, "is not UTF-8 text; use --dir for such values");
     }
     const DocumentNode& node =
-        old != nullptr ? revise_value(syntax_, *old, bytes, as_strings_, owner_)
-                       : read_setting(bytes, owner_, as_strings_, document_depth_max - depth);
+        revise_value(syntax_, old, value, document_depth_max - depth, owner_);
     if (syntax_ == Syntax::toml && has_null(node)) {
         refuse(name, "is a list with null, which TOML doesn't have");
-    }
-    if (const std::optional<TypeNote> note = note_on_type(syntax_, old, node, as_strings_)) {
-        type_notes_[*note].insert(prefix_ + name);
     }
     return node;
 }
@@ -93,6 +88,7 @@ const DocumentNode& TreeBuilder::leaf(const std::string& name, const std::string
 std::vector<Member> TreeBuilder::new_members(const DocumentNode& table, const std::string& folder,
                                              const Additions& additions, std::size_t depth) {
     const SlashedKeys slashed(table);
+    const MembersByKey old = members_by_key(table);
     const bool is_below_slash = static_cast<std::size_t>(std::ranges::count(folder, '/')) >= depth;
     DocumentNode top;
     std::map<std::string_view, DocumentNode*> tables;  // by name; null for a value
@@ -125,8 +121,13 @@ std::vector<Member> TreeBuilder::new_members(const DocumentNode& table, const st
             doubtful_keys_.insert(prefix_ + value->first);
         }
         tables.emplace_hint(tables.end(), name, nullptr);
-        parent->members.push_back({.key = std::string(name.substr(begin)),
-                                   .node = &leaf(value->first, value->second, nullptr, level)});
+        // A value with a JSON map takes the place of the table that an earlier export made of it.
+        const auto same = parent == &top ? old.find(rest) : old.end();
+        const bool replaces_table = same != old.end() && same->second->node->is_folder();
+        parent->members.push_back(
+            {.key = std::string(name.substr(begin)),
+             .node = &leaf(value->first, value->second,
+                           replaces_table ? same->second->node : nullptr, level)});
     }
     return std::move(top.members);
 }

@@ -10,17 +10,13 @@
 #include <vector>
 
 #include "server/client/export/parsed_file.h"
-#include "server/client/export/value_types.h"
 
 namespace cairn::client::exporting {
 
-using NamesByNote = std::map<TypeNote, std::set<std::string>>;
-
 class TreeBuilder {
  public:
-    // Only messages show `prefix`. `as_strings` is --strings.
-    TreeBuilder(Syntax syntax, std::string prefix, bool as_strings)
-        : syntax_(syntax), prefix_(std::move(prefix)), as_strings_(as_strings) {}
+    // Only messages show `prefix`.
+    TreeBuilder(Syntax syntax, std::string prefix) : syntax_(syntax), prefix_(std::move(prefix)) {}
 
     // Call one of these two, once. The trees live as long as this builder and `file`.
     const DocumentNode& build(const Values& values);
@@ -28,8 +24,6 @@ class TreeBuilder {
     // list or table is a copy with its style; a new one has Style::any.
     std::vector<const DocumentNode*> revise(const ParsedFile& file, const Changes& changes);
 
-    // The full names of the values about whose type the user should hear.
-    const NamesByNote& type_notes() const { return type_notes_; }
     // The values in whose name a slash may or may not separate two keys.
     const std::set<std::string>& doubtful_keys() const { return doubtful_keys_; }
 
@@ -37,7 +31,7 @@ class TreeBuilder {
     using Additions = std::vector<const Values::value_type*>;
 
     [[noreturn]] void refuse(const std::string& name, const std::string& cause) const;
-    const DocumentNode& leaf(const std::string& name, const std::string& bytes,
+    const DocumentNode& leaf(const std::string& name, const StoredValue& value,
                              const DocumentNode* old, std::size_t depth);
     std::vector<Member> new_members(const DocumentNode& table, const std::string& folder,
                                     const Additions& additions, std::size_t depth);
@@ -47,13 +41,11 @@ class TreeBuilder {
 
     Syntax syntax_;
     std::string prefix_;
-    bool as_strings_;
     Document owner_;
     // The key is the position of a root, and the folder of one of its tables.
     std::map<std::pair<std::size_t, std::string>, Additions> additions_;
     std::size_t root_ = 0;     // the position of the root that is being revised
     std::size_t ordinal_ = 0;  // of the next setting
-    NamesByNote type_notes_;
     std::set<std::string> doubtful_keys_;
 };
 

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <utility>
 
+#include "server/client/documents/literals.h"
 #include "server/client/documents/setting.h"
 #include "server/client/export/value_types.h"
 
@@ -39,23 +40,54 @@ class ValueRevision {
  public:
     ValueRevision(Syntax syntax, Document& owner) : syntax_(syntax), owner_(owner) {}
 
-    const DocumentNode& node_for(const DocumentNode& old, std::string_view bytes, bool as_string) {
-        if (is_quoted_string(syntax_, old)) {
-            const std::string_view text = setting_text(bytes);
-            return string_like(
-                old, std::string(text.empty() || old.text.ends_with('\n') ? bytes : text));
+    const DocumentNode& node_for(const DocumentNode* old, const StoredValue& value,
+                                 std::size_t depth_max) {
+        const DocumentNode& fresh = read(value, depth_max);
+        if (old == nullptr) {
+            return respelled(fresh);
         }
-        const DocumentNode& fresh = read_setting(bytes, owner_, as_string);
         if (fresh.is_scalar()) {
-            return as_string && type_of(syntax_, old) != ValueType::string
-                       ? fresh
-                       : scalar_like(old, fresh);
+            const bool is_same =
+                are_same_json(*old, fresh) && type_of(syntax_, *old) == type_of(syntax_, fresh);
+            return is_same ? *old : scalar_like(*old, fresh);
         }
-        remember_parts("", old);
-        return revise_part("", &old, fresh);
+        remember_parts("", *old);
+        return revise_part("", old, fresh);
     }
 
  private:
+    const DocumentNode& read(const StoredValue& value, std::size_t depth_max) {
+        if (value.type == fsm::ValueType::string) {
+            return owner_.own({.kind = Kind::string, .text = value.bytes});
+        }
+        const DocumentNode& untyped = read_setting(value.bytes, owner_, false, depth_max);
+        if (value.type == fsm::ValueType::unknown || untyped.kind != Kind::string) {
+            return untyped;
+        }
+        if (const DocumentNode* const map = parse_nested_value(value.bytes, owner_, depth_max)) {
+            return *map;
+        }
+        std::optional<DocumentNode> literal = literal_in(syntax_, untyped.text);
+        return literal ? owner_.own(*std::move(literal)) : untyped;
+    }
+
+    // A JSON list can have a number such as 1e3, which YAML 1.1 would read as a string.
+    const DocumentNode& respelled(const DocumentNode& node) {
+        if (syntax_ != Syntax::yaml) {
+            return node;
+        }
+        if (node.is_scalar()) {
+            const bool has_exponent = type_of(syntax_, node) == NodeType::number &&
+                                      node.text.find_first_of("eE") != std::string::npos;
+            return has_exponent ? owner_.own(literal_in(syntax_, node.text).value_or(node)) : node;
+        }
+        DocumentNode& copy = owner_.own(node);
+        for (Member& member : copy.members) {
+            member.node = &respelled(*member.node);
+        }
+        return copy;
+    }
+
     const DocumentNode& string_like(const DocumentNode& old, std::string text) {
         const bool keeps_tag =
             old.tag != nullptr && std::ranges::all_of(text, [](unsigned char letter) {
@@ -71,19 +103,15 @@ class ValueRevision {
                            .tag = keeps_tag ? old.tag : nullptr});
     }
 
-    // `fresh` has the type that it would get without a template.
+    // Returns `fresh`, with its own type, in the style of `old`.
     const DocumentNode& scalar_like(const DocumentNode& old, const DocumentNode& fresh) {
-        if (fresh.kind != Kind::string) {
-            return owner_.own(fresh);
+        if (type_of(syntax_, fresh) != NodeType::string) {
+            return respelled(fresh);
         }
-        if (std::optional<DocumentNode> typed = with_type_of(syntax_, old, fresh.text)) {
-            return owner_.own(*std::move(typed));
-        }
-        // Quotes that YAML doesn't need would keep a mistyped number a string for good.
         const bool keeps_style =
-            type_of(syntax_, old) == ValueType::string ||
+            type_of(syntax_, old) == NodeType::string ||
             (syntax_ == Syntax::yaml && old.style == Style::plain && old.tag == nullptr);
-        return keeps_style ? string_like(old, fresh.text) : owner_.own(fresh);
+        return keeps_style ? string_like(old, fresh.text) : fresh;
     }
 
     void remember_parts(const std::string& key, const DocumentNode& node) {
@@ -109,7 +137,11 @@ class ValueRevision {
             old = &owner_.own({.kind = fresh.kind});
         }
         if (fresh.is_scalar()) {
-            return scalar_like(*old, fresh);
+            // The JSON of a list has strings for items such as False or a date, but not for 5.
+            std::optional<DocumentNode> typed = with_type_of(syntax_, *old, fresh.text);
+            return typed && typed->kind == Kind::string && fresh.kind == Kind::string
+                       ? owner_.own(*std::move(typed))
+                       : scalar_like(*old, fresh);
         }
         DocumentNode& revised = owner_.own(*old);
         revised.members =
@@ -197,9 +229,9 @@ class ValueRevision {
 
 }  // namespace
 
-const DocumentNode& revise_value(Syntax syntax, const DocumentNode& old, std::string_view bytes,
-                                 bool as_string, Document& owner) {
-    return ValueRevision(syntax, owner).node_for(old, bytes, as_string);
+const DocumentNode& revise_value(Syntax syntax, const DocumentNode* old, const StoredValue& value,
+                                 std::size_t depth_max, Document& owner) {
+    return ValueRevision(syntax, owner).node_for(old, value, depth_max);
 }
 
 }  // namespace cairn::client::exporting

@@ -68,53 +68,12 @@ bool is_compose_file(const std::string& path, const Values& values) {
 
 }  // namespace
 
-void warn_of_doubts(const TreeBuilder& builder, bool has_template) {
-    for (const auto& [note, names] : builder.type_notes()) {
-        const std::string list = listed_paths(names);
-        if (note == TypeNote::changed) {
-            complain("warning: the export changes the type of " + list);
-        } else if (note == TypeNote::needs_yaml_1_2) {
-            complain("warning: PyYAML and Ruby read the number in " + list +
-                     " as a string; spell it like 0.0001 or 1.0e-4");
-        } else if (note == TypeNote::still_string) {
-            complain("warning: the export has a string for " + list +
-                     ", like the template, although the value is true, false or a list; for "
-                     "another type, edit the template");
-        } else {
-            complain("warning: the type of " + list + " is in doubt, so the export has a string; " +
-                     (has_template ? "for another type, edit the template"
-                                   : "to keep the types of a file, use --template FILE"));
-        }
-    }
+void warn_of_doubtful_keys(const TreeBuilder& builder, bool has_template) {
     if (!builder.doubtful_keys().empty()) {
         complain("warning: in " + listed_paths(builder.doubtful_keys()) +
                  ", a slash may be part of a key; " +
                  (has_template ? "check the new keys"
                                : "to keep the keys of a file, use --template FILE"));
-    }
-}
-
-void warn_of_lost_types(const ParsedFile& earlier, const Values& values,
-                        const TextOptions& options) {
-    const std::optional<Syntax> syntax = syntax_of(earlier.format());
-    if (!syntax) {
-        return;
-    }
-    std::set<std::string> names;
-    for (const Entry& entry : earlier.entries()) {
-        Document owner;
-        const auto value = values.find(entry.name);
-        if (value != values.end() &&
-            note_on_type(*syntax, entry.node,
-                         read_setting(value->second, owner, options.as_strings),
-                         options.as_strings) == TypeNote::changed) {
-            names.insert(options.prefix + entry.name);
-        }
-    }
-    if (!names.empty()) {
-        complain(
-            "warning: the export changes the type of " + listed_paths(names) +
-            "; the file looks like an earlier export, so it is a template only with --template");
     }
 }
 
@@ -171,7 +130,8 @@ void warn_of_compose_variables(const std::string& path, const ParsedFile* before
         }
     }
     std::set<std::string> names;
-    for (const auto& [name, bytes] : values) {
+    for (const auto& [name, value] : values) {
+        const std::string& bytes = value.bytes;
         if (bytes != old_values[name] &&
             !std::ranges::includes(compose_variables(old_values[name]), compose_variables(bytes))) {
             names.insert(options.prefix + name);

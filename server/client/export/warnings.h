@@ -10,11 +10,7 @@
 
 namespace cairn::client::exporting {
 
-void warn_of_doubts(const TreeBuilder& builder, bool has_template);
-
-// `earlier` is the output, which looks like an export and is therefore no template.
-void warn_of_lost_types(const ParsedFile& earlier, const Values& values,
-                        const TextOptions& options);
+void warn_of_doubtful_keys(const TreeBuilder& builder, bool has_template);
 
 // Names the changed settings that Spring also gives to other profiles than the chosen ones.
 void warn_of_other_profiles(const ParsedFile& before, const ParsedFile& result,

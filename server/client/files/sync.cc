@@ -1,18 +1,22 @@
 #include "server/client/files/sync.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
+#include "fsm/values/name_range.h"
 #include "server/base/flag_text.h"
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
+#include "server/client/documents/literals.h"
 #include "server/client/documents/setting.h"
 #include "server/client/documents/syntax_check.h"
 #include "server/client/files/exclude_checks.h"
@@ -23,6 +27,7 @@
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/faults.h"
 #include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
 #include "server/client/values/change.h"
 #include "server/client/values/listing.h"
 #include "server/client/values/plan_writer.h"
@@ -30,90 +35,123 @@
 namespace cairn::client {
 namespace {
 
-// Refers to the files and values, which must outlive it.
-class SyncPlan {
- public:
-    SyncPlan(const FolderOptions& options, const FolderFiles& files, const StoredValues& values);
-
-    // `position` counts in the order of writing.
-    BatchOperation operation_at(std::size_t position) const;
-
-    std::vector<FileChange> changes;  // by name
-    Untouched untouched{.extra = 0};
-
- private:
-    // Such a value would be deleted with its lease, although it has a file.
-    bool loses_lease(const StoredValue& value) const {
-        if (!options_.prune || value.lease.empty() || !value.lease.starts_with(options_.prefix)) {
-            return false;
-        }
-        const std::string rest = value.lease.substr(options_.prefix.size());
-        return values_.contains(rest) && !files_.contains(rest);
-    }
-    std::string note_for(const StoredValue& value, bool is_deleted) const;
-
-    const FolderOptions& options_;
-    const FolderFiles& files_;
-    const StoredValues& values_;
-    std::vector<const FileChange*> order_;  // of writing
-};
-
-SyncPlan::SyncPlan(const FolderOptions& options, const FolderFiles& files,
-                   const StoredValues& values)
-    : options_(options), files_(files), values_(values) {
-    for (const auto& [rest, bytes] : files_) {
-        const auto found = values_.find(rest);
-        if (found == values_.end()) {
-            changes.push_back({rest, std::nullopt, bytes});
-        } else if (found->second.bytes != bytes || loses_lease(found->second)) {
-            changes.push_back({rest, found->second.bytes, bytes, note_for(found->second, false)});
-        } else {
-            ++untouched.equal;
-        }
-    }
-    for (const auto& [rest, value] : values_) {
-        if (!files_.contains(rest) && options_.prune) {
-            changes.push_back({rest, value.bytes, std::nullopt, note_for(value, true)});
-        } else if (!files_.contains(rest)) {
-            ++*untouched.extra;
-        }
-    }
-    std::ranges::sort(changes, {}, &FileChange::rest);
-    for (const FileChange& change : changes) {
-        order_.push_back(&change);
-    }
-    // The largest value goes first, so that nothing is written if a proxy refuses it. Deletions
-    // come last, and leases after their values.
-    const auto largest = std::ranges::max_element(changes, {}, [](const FileChange& change) {
-        return change.after ? change.after->size() + 1 : 0;
-    });
-    const auto rank_of = [&](const FileChange& change) {
-        if (change.after) {
-            return &change == &*largest ? 0 : 1;
-        }
-        return values_.at(change.rest).lease.empty() ? 3 : 2;
-    };
-    std::ranges::sort(
-        order_, {}, [&](const FileChange* change) { return std::pair(rank_of(*change), change); });
+fsm::ValueType type_in(const FileSettings& settings, const std::string& rest) {
+    const auto found = settings.types.find(rest);
+    return found == settings.types.end() ? fsm::ValueType::unknown : found->second;
 }
 
-std::string SyncPlan::note_for(const StoredValue& value, bool is_deleted) const {
+// A missing record is no difference, or every `cairn set` of the file's own text would be drift.
+bool are_other_types(fsm::ValueType stored, fsm::ValueType wanted) {
+    return stored != wanted && stored != fsm::ValueType::unknown &&
+           wanted != fsm::ValueType::unknown;
+}
+
+std::string expiry_note(const StoredValue& value, bool is_deleted) {
     if (!value.lease.empty()) {
-        return fmt::format(" ({} the lease {})",
-                           is_deleted           ? "has"
-                           : loses_lease(value) ? "loses"
-                                                : "keeps",
+        return fmt::format(" ({} the lease {})", is_deleted ? "has" : "keeps",
                            server::in_quotes(value.lease));
     }
     return !value.expires ? "" : is_deleted ? " (has an expiry)" : " (keeps its expiry)";
 }
 
+// Refers to the files and values, which must outlive it.
+class SyncPlan {
+ public:
+    // May ask the cluster which values are leases.
+    SyncPlan(const FolderOptions& options, const FileSettings& files, const StoredValues& values,
+             Session& session);
+
+    // `position` counts in the order of writing.
+    BatchOperation operation_at(std::size_t position) const;
+
+    std::vector<FileChange> changes;              // by name
+    std::map<std::string, const char*> left_out;  // the reason, by the rest of the name
+    Untouched untouched{.extra = 0};
+
+ private:
+    void add_stored(const std::string& rest, const StoredValue& value);
+    // Returns why the value must not be written or deleted, or else null.
+    const char* protection_of(const std::string& rest, const StoredValue& value);
+
+    const FolderOptions& options_;
+    const FileSettings& files_;
+    const StoredValues& values_;
+    Session& session_;
+    std::optional<std::set<std::string>> leases_;  // a sync without differences doesn't read them
+    std::vector<const FileChange*> order_;         // of writing
+};
+
+SyncPlan::SyncPlan(const FolderOptions& options, const FileSettings& files,
+                   const StoredValues& values, Session& session)
+    : options_(options), files_(files), values_(values), session_(session) {
+    for (const auto& [rest, bytes] : files_.values) {
+        if (!values_.contains(rest)) {
+            changes.push_back({rest, std::nullopt, bytes});
+        }
+    }
+    for (const auto& [rest, value] : values_) {
+        add_stored(rest, value);
+    }
+    untouched.left_out = left_out.size();
+    std::ranges::sort(changes, {}, &FileChange::rest);
+    for (const FileChange& change : changes) {
+        order_.push_back(&change);
+    }
+    // The largest value goes first, so that nothing is written if a proxy refuses it. Deletions
+    // come last.
+    const auto largest = std::ranges::max_element(changes, {}, [](const FileChange& change) {
+        return change.after ? change.after->size() + 1 : 0;
+    });
+    std::ranges::sort(order_, {}, [&](const FileChange* change) {
+        return std::pair(!change->after ? 2 : change == &*largest ? 0 : 1, change);
+    });
+}
+
+void SyncPlan::add_stored(const std::string& rest, const StoredValue& value) {
+    const auto file = files_.values.find(rest);
+    const bool has_file = file != files_.values.end();
+    const bool changes_type = are_other_types(value.type, type_in(files_, rest));
+    if (has_file && file->second == value.bytes && !changes_type) {
+        ++untouched.equal;
+    } else if (const char* const reason = protection_of(rest, value)) {
+        if (has_file || options_.prune) {
+            left_out[rest] = reason;
+        }
+    } else if (has_file) {
+        const char* const type_note = !changes_type ? ""
+                                      : value.type == fsm::ValueType::other
+                                          ? " (becomes a string)"
+                                          : " (is no longer a string)";
+        changes.push_back({rest, value.bytes, file->second, type_note + expiry_note(value, false)});
+    } else if (options_.prune) {
+        changes.push_back({rest, value.bytes, std::nullopt, expiry_note(value, true)});
+    } else {
+        ++*untouched.extra;
+    }
+}
+
+const char* SyncPlan::protection_of(const std::string& rest, const StoredValue& value) {
+    if (fsm::is_reserved(options_.prefix + rest)) {
+        return "is a lease of the etcd API";
+    }
+    if (value.is_lock) {
+        return "is a lock";
+    }
+    if (!leases_) {
+        leases_ = read_leases(options_.prefix, session_);
+    }
+    return leases_->contains(rest) ? "is the lease of other values" : nullptr;
+}
+
 BatchOperation SyncPlan::operation_at(std::size_t position) const {
     const FileChange& change = *order_[position];
     const StoredValue* const stored = change.before ? &values_.at(change.rest) : nullptr;
-    const bool keeps_expiry = stored != nullptr && change.after &&
-                              (stored->expires || !stored->lease.empty()) && !loses_lease(*stored);
-    return planned_operation(options_.prefix + change.rest, stored, change.after, keeps_expiry);
+    const bool keeps_expiry =
+        stored != nullptr && change.after && (stored->expires || !stored->lease.empty());
+    BatchOperation operation =
+        planned_operation(options_.prefix + change.rest, stored, change.after, keeps_expiry);
+    operation.type = type_in(files_, change.rest);
+    return operation;
 }
 
 // Such files often hold secrets that were never meant to leave the machine.
@@ -151,32 +189,45 @@ void hide_ignored_settings(const FolderOptions& options, SyncPlan& plan) {
     }
 }
 
+// Whether an export of the value would leave the file's setting as it is.
+bool is_respelled(const FileSettings& settings, const std::string& rest, const StoredValue& value) {
+    const std::string& written = settings.values.at(rest);
+    const fsm::ValueType type = type_in(settings, rest);
+    if (value.type == fsm::ValueType::string) {
+        return false;
+    }
+    if (type == fsm::ValueType::string) {
+        return value.type == fsm::ValueType::unknown && setting_text(value.bytes) == written;
+    }
+    return is_same_setting(value.bytes, written) ||
+           (settings.syntax && type == fsm::ValueType::other && !written.empty() &&
+            is_same_literal(*settings.syntax, value.bytes, written));
+}
+
 // A list that only has another layout counts as unchanged, because exports and imports give lists
-// their own. A line that `echo` has ended, or a literal that TOML respells, is written again, since
-// readers get its bytes. But it is no drift, because an export wouldn't change the file for it.
-void match_settings(const StoredValues& values, const std::set<std::string>& toml_literals,
-                    bool is_dry_run, FolderFiles& settings) {
+// their own. A line that `echo` has ended, or a literal that the file spells differently, is
+// written again, since readers get its bytes. But it is no drift, because an export wouldn't change
+// the file for it.
+void match_settings(const StoredValues& values, bool is_dry_run, FileSettings& settings) {
     std::set<std::string> respelled;
-    for (auto& [rest, bytes] : settings) {
+    for (auto& [rest, bytes] : settings.values) {
         const auto stored = values.find(rest);
-        if (stored == values.end() || stored->second.bytes == bytes) {
+        if (stored == values.end() || stored->second.bytes == bytes ||
+            !is_respelled(settings, rest, stored->second)) {
             continue;
         }
         const std::string& old = stored->second.bytes;
         Document owner;
-        const bool is_same =
-            is_same_setting(old, bytes) ||
-            (toml_literals.contains(rest) && read_toml_literal(setting_text(old)) == bytes);
-        if (is_same && parse_list_value(old, owner) != nullptr &&
+        if (parse_list_value(old, owner) != nullptr &&
             server::flag_text(old) != server::flag_text(bytes)) {
             bytes = old;
-        } else if (is_same && is_dry_run) {
+        } else if (is_dry_run) {
             respelled.insert(rest);
             bytes = old;
         }
     }
     if (!respelled.empty()) {
-        complain("only white space or the spelling of a number or date differs in " +
+        complain("only white space or the spelling of a boolean, number or date differs in " +
                  listed_paths(respelled) +
                  ", which is no drift; without --dry-run, sync stores the file's text");
     }
@@ -187,7 +238,7 @@ void print_kept_ttls(const std::string& prefix, const FolderFiles& files,
                      const StoredValues& values, bool is_json) {
     std::set<std::string> expiring;
     for (const auto& [rest, value] : values) {
-        if (value.expires && value.lease.empty() && files.contains(rest) &&
+        if (value.expires && !value.is_lock && value.lease.empty() && files.contains(rest) &&
             (is_json || files.at(rest) == value.bytes)) {
             expiring.insert(prefix + rest);
         }
@@ -201,6 +252,17 @@ void print_kept_ttls(const std::string& prefix, const FolderFiles& files,
         complain(text);
     } else {
         print_or_throw(text + "\n");
+    }
+}
+
+void print_left_out(const std::string& prefix, const SyncPlan& plan, bool is_json) {
+    for (const auto& [rest, reason] : plan.left_out) {
+        Json line{{"change", "left_out"}};
+        set_bytes(line, "name", prefix + rest);
+        line["reason"] = reason;
+        print_or_throw(
+            is_json ? json_line(line.dump())
+                    : fmt::format("left out {} ({})\n", server::printable(prefix + rest), reason));
     }
 }
 
@@ -233,6 +295,7 @@ int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const Stored
                       "run the command again for the rest");
     writer.announce();
     print_changes(session, options.prefix, options.prefix, plan.changes);
+    print_left_out(options.prefix, plan, session.json);
     print_kept_ttls(options.prefix, files, values, session.json);
     const int status = writer.apply(counts_of(plan.changes), plan.untouched);
     const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
@@ -241,14 +304,15 @@ int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const Stored
 
 }  // namespace
 
-int sync_folder(const FolderOptions& options, FolderFiles settings,
-                const std::set<std::string>& toml_literals, const PlanOptions& writing,
+int sync_folder(const FolderOptions& options, FileSettings settings, const PlanOptions& writing,
                 Session& session) {
     Faults faults;
     Faults rule_faults;
     IgnoreRules rules(options.root(), ignore_file_name, options.excluded, rule_faults);
-    FolderFiles files =
-        options.file.empty() ? read_folder(options.directory, rules, faults) : std::move(settings);
+    FolderFiles& files = settings.values;
+    if (options.file.empty()) {
+        files = read_folder(options.directory, rules, faults);
+    }
     for (const auto& [rest, bytes] : files) {
         if (options.prefix.empty() && rest.empty()) {
             faults.add("a setting has an empty name");
@@ -262,7 +326,7 @@ int sync_folder(const FolderOptions& options, FolderFiles settings,
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
     if (!options.file.empty()) {
         std::erase_if(files, [&](const auto& each) { return rules.excludes(each.first, false); });
-        match_settings(values, toml_literals, options.dry_run, files);
+        match_settings(values, options.dry_run, settings);
     }
     rule_faults.throw_if_any("nothing was changed");
     // The likely cause is a volume that isn't mounted, or a failed checkout.
@@ -273,7 +337,7 @@ int sync_folder(const FolderOptions& options, FolderFiles settings,
                       "--allow-empty");
     }
     check_folder_syntax(options, files, values);
-    SyncPlan plan(options, files, values);
+    SyncPlan plan(options, settings, values, session);
     if (options.file.empty()) {
         hide_ignored_by_git(options, files, plan);
     } else if (session.shows_values) {

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
+#include "fsm/values/name_range.h"
 #include "raft/disk/file_system.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"
@@ -73,19 +74,62 @@ server::Expected<> take_lease(const JsonObject& object, Entry& entry) {
                : server::Error::invalid("\"lease\" must be the name of another value");
 }
 
+// Call it after take_lease().
+server::Expected<> take_marks(const JsonObject& object, Entry& entry) {
+    const JsonMember* const lock = object.find("lock");
+    if (lock != nullptr && lock->kind != JsonMember::Kind::boolean) {
+        return server::Error::invalid(R"("lock" must be true or false)");
+    }
+    entry.is_lock = (lock != nullptr && lock->text == "true") || fsm::is_reserved(entry.lease);
+    const JsonMember* type = object.find("type");
+    // In a change or a message of a stream, "type" says what has happened.
+    if (type == nullptr || type->text == "value" || type->text == "created" ||
+        type->text == "updated" || type->text == "deleted") {
+        type = object.find("value_type");
+    }
+    if (type != nullptr) {
+        const std::optional<fsm::ValueType> parsed = fsm::parse_value_type(type->text);
+        if (!parsed) {
+            return server::Error::invalid(
+                fmt::format(R"("{}" must be "string" or "other")", type->key));
+        }
+        entry.type = *parsed;
+    }
+    return {};
+}
+
 void take_cairn_object(const JsonObject& object, bool shares_line, const EntrySink& sink,
                        InputReport& report) {
     // From "index" on, they describe the value in the cluster that it came from.
-    static const std::vector<std::string> keys{
-        "name",   "name_base64", "value",  "value_base64", "lease",   "lease_base64",
-        "expire", "ttl",         "index",  "create_index", "version", "time",
-        "by",     "type",        "cursor", "prev_value",   "comment"};
+    static const std::vector<std::string> keys{"name",
+                                               "name_base64",
+                                               "value",
+                                               "value_base64",
+                                               "lease",
+                                               "lease_base64",
+                                               "expire",
+                                               "ttl",
+                                               "lock",
+                                               "type",
+                                               "value_type",
+                                               "index",
+                                               "create_index",
+                                               "version",
+                                               "time",
+                                               "by",
+                                               "cursor",
+                                               "prev_value",
+                                               "comment",
+                                               "moved_from",
+                                               "moved_from_base64",
+                                               "moved_to",
+                                               "moved_to_base64"};
     Entry entry{.place = {object.place.line, shares_line ? object.place.column : 0}};
     const server::Expected<> name = take_bytes(object, "name", entry.name);
     // A misspelled member explains a missing one.
     for (const server::Expected<>& taken :
          {object.check_keys(keys), name, take_bytes(object, "value", entry.value),
-          take_lease(object, entry), take_expiry(object, entry)}) {
+          take_lease(object, entry), take_expiry(object, entry), take_marks(object, entry)}) {
         if (!taken) {
             report.error(entry.place, entry.name, taken.error().text);
             return;

@@ -13,6 +13,8 @@ struct EntryHead {
     std::uint16_t name_bytes;
     std::uint16_t lease_bytes;
     std::uint32_t value_bytes;
+    bool is_lock;
+    fsm::ValueType type;
 };
 
 std::string take_string(SpoolReader& reader, std::size_t size_bytes) {
@@ -29,6 +31,8 @@ std::size_t take_up_to_value(SpoolReader& reader, Entry& entry) {
     entry.place = head.place;
     entry.expire_ns = head.expire_ns >= 0 ? std::optional(head.expire_ns) : std::nullopt;
     entry.ttl_ns = head.ttl_ns;
+    entry.is_lock = head.is_lock;
+    entry.type = head.type;
     entry.name = take_string(reader, head.name_bytes);
     entry.lease = take_string(reader, head.lease_bytes);
     return head.value_bytes;
@@ -42,7 +46,9 @@ void append_entry(const Entry& entry, Spool& spool) {
                          entry.ttl_ns,
                          static_cast<std::uint16_t>(entry.name.size()),
                          static_cast<std::uint16_t>(entry.lease.size()),
-                         static_cast<std::uint32_t>(entry.value.size())};
+                         static_cast<std::uint32_t>(entry.value.size()),
+                         entry.is_lock,
+                         entry.type};
     spool.append({reinterpret_cast<const char*>(&head), sizeof head});
     spool.append(std::string_view(entry.name).substr(0, head.name_bytes));
     spool.append(std::string_view(entry.lease).substr(0, head.lease_bytes));

@@ -50,6 +50,7 @@ server::Expected<> fill_from_etcd(const JsonObject& object, Entry& entry) {
             return server::Error::invalid("\"lease\" must be a whole number");
         }
         if (*id != 0) {
+            entry.is_lock = true;
             entry.lease =
                 fmt::format("{}{:016x}", fsm::reserved_prefix, static_cast<std::uint64_t>(*id));
         }

@@ -29,7 +29,7 @@ bool resembles_exported_value(const DocumentNode& table) {
         count_keys(table, {"index", "create_index", "expire", "ttl", "lease", "lease_base64"});
     const std::size_t others = table.members.size() - names - values - notes -
                                count_keys(table, {"version", "time", "by", "comment", "type",
-                                                  "cursor", "prev_value", "flags"});
+                                                  "cursor", "prev_value", "flags", "lock"});
     const bool has_typo = std::ranges::any_of(table.members, [](const auto& member) {
         return member.node->kind == DocumentNode::Kind::string &&
                !server::nearest_word(member.key.substr(0, 20), {"value"}).empty();

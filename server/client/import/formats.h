@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "fsm/marks.h"
 #include "server/client/documents/document.h"
 #include "server/client/import/report.h"
 #include "server/client/import/spool.h"
@@ -35,6 +36,8 @@ struct Entry {
     std::string lease;                      // empty: none
     std::optional<std::int64_t> expire_ns;  // UTC, not negative
     std::int64_t ttl_ns = 0;                // counts from the write; 0: none
+    bool is_lock = false;
+    fsm::ValueType type = fsm::ValueType::unknown;
     Start start = Start::none;
 
     // An export finds the setting in its template with these.

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "raft/base/descriptor.h"
-#include "server/client/documents/setting.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
 #include "server/client/terminal/output.h"
@@ -75,17 +74,12 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
     return 0;
 }
 
-bool is_toml_literal(Format format, const Entry& entry) {
-    return format == Format::toml && entry.node->style == DocumentNode::Style::plain &&
-           read_toml_literal(entry.node->text).has_value();
-}
-
-NamedSettings read_settings_by_name(const std::string& path, const std::string& format,
-                                    const Profiles& profiles) {
+FileSettings read_settings_by_name(const std::string& path, const std::string& format,
+                                   const Profiles& profiles) {
     InputReport report(path == "-" ? "" : path);
     const Spool text = read_input(report);
     const Detected found = detect_settings_format(format, text, report);
-    NamedSettings settings;
+    FileSettings settings{.syntax = syntax_of(found.format)};
     std::uint64_t total_bytes = 0;
     const auto add = [&](Entry& entry) {
         total_bytes += held_bytes(entry.name.size(), entry.value.size());
@@ -93,8 +87,8 @@ NamedSettings read_settings_by_name(const std::string& path, const std::string& 
             throw Failure(report.source() + " is too large for the memory of this machine");
         }
         if (!is_folder_marker(entry.name, entry.value)) {
-            if (is_toml_literal(found.format, entry)) {
-                settings.toml_literals.insert(entry.name);
+            if (entry.type != fsm::ValueType::unknown) {
+                settings.types[entry.name] = entry.type;
             }
             settings.values[entry.name] = std::move(entry.value);
         }

@@ -2,10 +2,9 @@
 // blocks.
 #pragma once
 
-#include <map>
-#include <set>
 #include <string>
 
+#include "server/client/files/sync.h"
 #include "server/client/import/formats.h"
 #include "server/client/import/profiles.h"
 
@@ -27,17 +26,9 @@ void read_all_settings(Format format, const Spool& text, Document& document, con
 std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,
                            const EntrySink& sink, InputReport& report);
 
-// Whether the entry's value may have another spelling in the file, as 0.5 for 0.50.
-bool is_toml_literal(Format format, const Entry& entry);
-
-struct NamedSettings {
-    std::map<std::string, std::string> values;
-    std::set<std::string> toml_literals;  // names
-};
-
 // Returns the settings of a file by name, and prints its warnings and errors. The path "-" is
 // standard input. An empty `format` is detected. Throws Failure.
-NamedSettings read_settings_by_name(const std::string& path, const std::string& format,
-                                    const Profiles& profiles);
+FileSettings read_settings_by_name(const std::string& path, const std::string& format,
+                                   const Profiles& profiles);
 
 }  // namespace cairn::client::importing

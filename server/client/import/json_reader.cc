@@ -20,7 +20,7 @@ class MemberCollector {
     explicit MemberCollector(std::vector<JsonMember>& members) : members_(members) {}
 
     bool null() { return set(Kind::null, {}); }
-    bool boolean(bool /*value*/) { return true; }
+    bool boolean(bool value) { return set(Kind::boolean, value ? "true" : "false"); }
     bool number_integer(std::int64_t number) { return set(Kind::integer, std::to_string(number)); }
     bool number_unsigned(std::uint64_t number) {
         return set(Kind::integer, std::to_string(number));

@@ -15,11 +15,11 @@
 namespace cairn::client::importing {
 
 struct JsonMember {
-    enum class Kind : std::uint8_t { null, string, integer, other };
+    enum class Kind : std::uint8_t { null, boolean, string, integer, other };
 
     std::string key;
     Kind kind = Kind::other;
-    std::string text;  // of a string; the digits of an integer
+    std::string text;  // of a string; the digits of an integer; true or false
 };
 
 struct JsonObject {

@@ -6,6 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/byte_size.h"
+#include "server/client/documents/literals.h"
 #include "server/client/documents/setting.h"
 #include "server/client/import/formats.h"
 
@@ -16,8 +17,10 @@ class SettingsFlattener {
  public:
     using Kind = DocumentNode::Kind;
 
-    SettingsFlattener(const EntrySink& sink, InputReport& report, std::size_t file_bytes)
-        : sink_(sink),
+    SettingsFlattener(Syntax syntax, const EntrySink& sink, InputReport& report,
+                      std::size_t file_bytes)
+        : syntax_(syntax),
+          sink_(sink),
           report_(report),
           name_bytes_max_((std::size_t{32} << 20U) + 32 * file_bytes) {}
 
@@ -55,6 +58,7 @@ class SettingsFlattener {
                 report_repeat(entry.name, line, first->second);
             } else {
                 entry.value = value_of(*node);
+                entry.type = recorded_type(syntax_, *node);
                 entry.start = std::exchange(start_, Entry::Start::none);
                 if ((entry.name + entry.value).find("<%") != std::string::npos) {
                     report_.warn(entry.place, entry.name,
@@ -99,6 +103,7 @@ class SettingsFlattener {
         }
     }
 
+    Syntax syntax_;
     const EntrySink& sink_;
     InputReport& report_;
     const std::size_t name_bytes_max_;
@@ -125,7 +130,7 @@ void read_settings(Syntax syntax, const Spool& text, Document& document, const E
         report.error({error->line}, error->text);
         return;
     }
-    SettingsFlattener flattener(sink, report, whole.size());
+    SettingsFlattener flattener(syntax, sink, report, whole.size());
     for (const DocumentNode* const root : document.roots()) {
         if (root->kind == DocumentNode::Kind::table) {
             flattener.add_document(*root);

@@ -90,9 +90,12 @@ void Target::look_up(std::span<const Entry> entries, std::map<std::string, Exist
             const bool expires_alike =
                 entry.ttl_ns == 0 &&
                 std::abs(expire_ns.value_or(0) - entry.expire_ns.value_or(0)) < server::ns_per_s;
-            found[entry.name] = {
-                stored_bytes(entry.name, value.bytes, value.lease), value.lease,
-                expires_alike && value.bytes == entry.value && value.lease == entry.lease};
+            const bool has_marks =
+                value.is_lock == entry.is_lock &&
+                (value.type == entry.type || entry.type == fsm::ValueType::unknown);
+            found[entry.name] = {stored_bytes(entry.name, value.bytes, value.lease), value.lease,
+                                 expires_alike && has_marks && value.bytes == entry.value &&
+                                     value.lease == entry.lease};
         }
     }
 }

@@ -100,7 +100,9 @@ void Writer::write(Batch batch) {
                 .value = batch[at].value,
                 .index = replaces_ ? std::nullopt : std::optional<std::uint64_t>(0),
                 .ttl = ttls[at],
-                .lease = batch[at].lease};
+                .lease = batch[at].lease,
+                .is_lock = batch[at].is_lock,
+                .type = batch[at].type};
         };
         const auto record = [this](std::size_t count, const CommitResult& committed) {
             tally_.imported += count;

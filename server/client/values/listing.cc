@@ -95,6 +95,20 @@ StoredValues read_stored_values(const ListValues& request, Session& session) {
     return values;
 }
 
+std::set<std::string> read_leases(const std::string& prefix, Session& session) {
+    std::set<std::string> leases;
+    PageReader reader({.prefix = prefix, .keys_only = true, .only = "leases"}, session, false);
+    while (reader.has_more()) {
+        const ValuePage page = reader.read();
+        for (const Json& entry : page.values) {
+            if (const std::string name = name_of(entry); name.starts_with(prefix)) {
+                leases.insert(name.substr(prefix.size()));
+            }
+        }
+    }
+    return leases;
+}
+
 std::vector<StoredValues> read_folders(const std::vector<std::string>& prefixes,
                                        const std::string& at, Session& session) {
     ListValues request{.at = at};

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -57,6 +58,9 @@ std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes);
 // Reads all values of the list into memory, except folder markers. Refuses more than
 // held_bytes_max().
 StoredValues read_stored_values(const ListValues& request, Session& session);
+
+// Returns the rest of each name under `prefix` that values are tied to at present.
+std::set<std::string> read_leases(const std::string& prefix, Session& session);
 
 // Reads each folder like read_stored_values(), and all at one moment: `at`, or else the present.
 std::vector<StoredValues> read_folders(const std::vector<std::string>& prefixes,

@@ -69,9 +69,6 @@ def test_a_file_is_its_own_template(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     assert folder.edit("shop.yaml", SHOP, {})[0] == SHOP
     assert folder.edit("shop.yaml", SHOP, {"password": "654321"})[0] == SHOP.replace("123456", "654321")
-    folder.change({"routes//api": None})
-    warning = folder.cairn("export", name, "--format", "json").split("warning")[1]
-    assert all(word in warning for word in ("/debug", "/ratio", "/volume", "--template")) and "packages" not in warning
 
 
 def test_an_edit_changes_only_its_setting(cluster, directory, name):
@@ -151,7 +148,7 @@ def test_a_change_goes_into_the_document_that_supplies_it(cluster, directory, na
 def test_which_files_are_templates(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     for kind in ("json", "yaml", "toml", "env", "properties"):
-        for values in ({"a": None, "z": "text"}, {"a": "1", "z": "2"}):
+        for values in ({"a": None, "z": "3"}, {"a": "1", "z": "2"}):
             folder.change(values)
             folder.cairn("export", name, "--output", folder.home / f"own.{kind}")
             assert (folder.home / f"own.{kind}").read_text() == folder.export("--format", kind)
@@ -162,7 +159,7 @@ def test_which_files_are_templates(cluster, directory, name):
     assert broken.read_text() == "a: 1\nz: 2\n"
     folder.cairn("export", name, "--output", broken, "--strings")
     assert broken.read_text() == 'a: "1"\nz: "2"\n'
-    assert "changes the type" in folder.edit("a.yaml", "a: 1\nz: text\n", {"z": "2"})[1]
+    assert folder.edit("a.yaml", "z: text\n", {"a": "1", "z": "2"})[0] == 'a: 1\nz: "2"\n'
     assert folder.cairn("export", name, "--template", "-", stdin=b"z: '0'\nb:\n  c: 1\n") == "z: '2'\na: 1\n"
     for words in (("--template", broken, "--output", "a.toml"), ("--template", folder.home / "missing.yaml"),
                   ("--format", "json", "--profile", "a"), ("--format", "json", "--allow", "PATH"), ("--exclude", "a")):

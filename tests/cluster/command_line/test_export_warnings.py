@@ -1,4 +1,4 @@
-"""An export changes no type, and nothing for other readers, without a word."""
+"""An export changes nothing for other readers without a word."""
 import re
 
 import yaml
@@ -25,46 +25,20 @@ def named(output, phrase):
     return [name.partition("/")[2] or name for line in lines for name in re.findall(r'"(.*?)"', line)]
 
 
-def test_a_yaml_string_without_quotes_has_no_type(cluster, directory, name):
-    folder = Folder(cluster, directory, name)
-    before = "# web\ncache: auto\nlimit: unlimited\nhosts: all\nmode: auto\nlevel: low\nsize: 5\n"
-    text, output = folder.edit("web.yaml", before, {"cache": "false", "limit": "100", "hosts": '["a"]', "mode": "False",
-                                                    "level": "high", "size": "5 x"})
-    assert text == '# web\ncache: false\nlimit: 100\nhosts: [a]\nmode: "False"\nlevel: high\nsize: 5 x\n'
-    assert (named(output, "changes the type"), named(output, "in doubt")) == (["cache", "hosts", "limit", "size"], ["mode"])
-    text, output = folder.edit("web.yaml", text, {"cache": "auto", "limit": "unlimited", "hosts": "all", "size": "5"})
-    assert text == before.replace("low", "high").replace("mode: auto", 'mode: "False"')
-    assert named(output, "changes the type") == ["cache", "hosts", "limit", "size"]
-
-
-def test_each_format_names_the_types_to_check(cluster, directory, name):
-    folder = Folder(cluster, directory, name)
-    changes = {"a": "false", "b": "[1]", "c": "7", "d": "many", "e": "1.0", "f": "0.50", "g": "1"}
-    old = {"g": "true", "a": '"x"', "b": '"x"', "c": '"x"', "d": "1", "e": "0", "f": "0.25"}
-    new = {"g": "1", "a": '"false"', "b": '"[1]"', "c": '"7"', "d": '"many"', "e": "1.0", "f": "0.50"}
-    for file, frame, line, joint in (("a.json", "{%s}", '"%s": %s', ","), ("a.toml", "%s", "%s = %s", "\n"),
-                                     ("a.yaml", "%s", "%s: %s", "\n")):
-        before, after = (frame % joint.join(line % item for item in each.items()) for each in (old, new))
-        text, output = folder.edit(file, before, changes)
-        assert text == (after.replace('"many"', "many") if file == "a.yaml" else after)
-        assert (named(output, "changes the type"), named(output, "like the template")) == (["d", "g"], ["a", "b"]), output
-        assert "warning" not in folder.cairn("export", name, "--output", folder.home / file)
-        assert (folder.home / file).read_text() == text
-
-
 def test_a_text_that_only_resembles_a_number_gets_quotes(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     for file, line, texts in (("a.yaml", "a: ", ("12:30", "0b12", "1e+-")), ("a.toml", "a = ", ("010", "1 # c", "9" * 30))):
         for each in texts:
-            text, output = folder.edit(file, f"{line}1 # c\n", {"a": each})
-            assert text == f'{line}"{each}" # c\n' and named(output, "changes the type") == ["a"], (text, output)
+            assert folder.edit(file, f"{line}1 # c\n", {"a": each})[0] == f'{line}"{each}" # c\n'
 
 
 def test_numbers_and_dates_keep_their_spelling(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    for each in ("1e-4", "1.0e3", "08", "0o17", "-.5", "1.0e-4", "0.09", "0x1e8", "-.inf", "010", "1_000"):
-        text, output = folder.edit("a.yaml", "a: 0.001 # c\n", {"a": each})
-        assert text == f"a: {each} # c\n" and ("PyYAML" in output) == isinstance(yaml.safe_load(text)["a"], str), output
+    respelled = {"1e-4": "1.0e-4", "1.0e3": "1.0e+3"}  # for YAML 1.1
+    for each in (*respelled, "08", "0o17", "-.5", "1.0e-4", "0.09", "0x1e8", "-.inf", "010", "1_000"):
+        text = folder.edit("a.yaml", "a: 0.001 # c\n", {"a": each})[0]
+        assert text == f"a: {respelled.get(each, each)} # c\n"
+        folder.sync("a.yaml", text, "--dry-run")
     for each in ("2021-01-01 10:00:00Z", "2021-01-01T10:00:00.500+00:00", "10:00:00"):
         text, output = folder.edit("a.toml", "a = 2020-01-01 # c\n", {"a": each})
         assert text == f"a = {each} # c\n" and "warning" not in output, output

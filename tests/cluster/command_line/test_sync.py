@@ -121,9 +121,44 @@ def test_expiry_and_leases(cluster, name, directory):
     assert b"keeps the lease" in done(cairn(ports, "sync", directory, name))
     values = stored(ports, name)
     assert values["changed"]["lease"] == f"{name}/lease" and "expire" in values["expiring"], values
-    assert b"loses the lease" in done(cairn(ports, "sync", directory, name, "--prune"))
+    assert f"left out {name}/lease (is the lease of other values)".encode() in done(
+        cairn(ports, "sync", directory, name, "--prune"))
     assert {rest: value.get("lease") for rest, value in stored(ports, name).items()} == dict.fromkeys(
-        ("changed", "same", "expiring", "folder/"))
+        ("changed", "same"), f"{name}/lease") | dict.fromkeys(("lease", "expiring", "folder/"))
+
+
+def test_locks_and_leases_are_left_out(cluster, name, directory):
+    client, ports = prepare(cluster)
+    for rest in ("locks/migrate", "locks/in-file", "locks/same"):
+        client.put(f"{name}/{rest}", "host-1", ttl="10m", create=True)
+    # The lease is beyond the first page, and its value is in another folder.
+    fill(directory, {f"{i:04}": b"1" for i in range(1001)} | {"locks/in-file": b"x", "locks/same": b"host-1"})
+    client.put(f"{name}/session", "x", ttl="1h")
+    client.put(f"{name}-other", "x", lease=f"{name}/session")
+    assert b"without a file" not in done(cairn(ports, "sync", directory, name))
+    before = stored(ports, name)
+    assert done(cairn(ports, "sync", directory, name, "--prune", "--dry-run")).decode().replace(f"{name}/", "") == (
+        "left out locks/in-file (is a lock)\nleft out locks/migrate (is a lock)\n"
+        "left out session (is the lease of other values)\nnothing to change; 1002 unchanged; 3 left out\n")
+    client.put(f"{name}/promo", "x", ttl="4m")
+    lines = done(cairn(ports, "sync", directory, name, "--prune", "--json")).splitlines()
+    deleted, first, *_, counts = map(json.loads, lines)
+    assert deleted == {"change": "delete", "name": f"{name}/promo"} and counts["left_out"] == 3, counts
+    assert first == {"change": "left_out", "name": f"{name}/locks/in-file", "reason": "is a lock"}
+    assert [(rest, value["index"]) for rest, value in stored(ports, name).items()] == [
+        (rest, value["index"]) for rest, value in before.items()]
+    assert before["locks/in-file"]["value"] == "host-1" and client.get(f"{name}-other").status == 200
+
+
+def test_a_lease_of_etcd_is_left_out(make_cluster, directory):
+    client, ports = prepare(make_cluster(1))
+    lease = ".etcd-leases/00000000000000ab"
+    done(cairn(ports, "import", stdin=json.dumps({"name": lease, "value": "", "ttl": "1h"}).encode()))
+    key = {"key": "YS9i", "value": "MQ==", "lease": 0xab}
+    done(cairn(ports, "import", stdin=json.dumps({"header": {"revision": 1}, "kvs": [key]}).encode()))
+    for prefix, reason in (("a/", b"a/b (is a lock)"), (".etcd-leases/", b"ab (is a lease of the etcd API)")):
+        assert reason in done(cairn(ports, "sync", directory, prefix, "--prune", "--allow-empty"))
+    assert client.get("a/b").json["lock"] is True
 
 
 def test_links(cluster, name, directory):

@@ -154,8 +154,7 @@ def change_documents(choose, kind, documents, values):
             change_list(choose, old, stored)
             changes[name] = json.dumps(stored)
         else:
-            # These get a type in the place of a YAML string without quotes, which the parsed document doesn't show.
-            strings = [each for each in STRINGS if kind != "yaml" or each not in ("true", "[1,]")]
+            strings = [each for each in STRINGS if each not in ("true", '{"a":1}')]  # these two can end a string
             changes[name], table[key] = [choose.choice(strings)] * 2 if isinstance(old, str) else (text, value)
     return changes
 

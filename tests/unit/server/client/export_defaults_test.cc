@@ -1,4 +1,5 @@
 #include <array>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,14 +23,18 @@ void check_name_pair(const NamePair& pair, std::size_t earlier, std::size_t late
                      bool are_settings) {
     INFO(pair.earlier, " in folder ", earlier, ", ", pair.later, " in folder ", later,
          std::string(are_settings ? ", as settings" : ", as files"));
-    std::vector<Values> folders{{{"w", "0"}}, {{"x", "1"}}, {{"y", "2"}}, {{"z", "3"}}};
-    folders[earlier][pair.earlier] = "earlier";
-    folders[later][pair.later] = "later";
-    Values expected{{"w", "0"}, {"x", "1"}, {"y", "2"}, {"z", "3"}, {pair.earlier, "earlier"}};
+    std::vector<Values> folders{{{"w", {.bytes = "0"}}},
+                                {{"x", {.bytes = "1"}}},
+                                {{"y", {.bytes = "2"}}},
+                                {{"z", {.bytes = "3"}}}};
+    folders[earlier][pair.earlier].bytes = "earlier";
+    folders[later][pair.later].bytes = "later";
+    std::map<std::string, std::string> expected{
+        {"w", "0"}, {"x", "1"}, {"y", "2"}, {"z", "3"}, {pair.earlier, "earlier"}};
     if (!(are_settings ? pair.clashes_as_settings : pair.clashes_as_files)) {
         expected[pair.later] = "later";
     }
-    CHECK(with_defaults(std::move(folders), are_settings) == expected);
+    CHECK(bytes_of(with_defaults(std::move(folders), are_settings)) == expected);
 }
 
 TEST_CASE("defaults: the earlier of any two folders wins each kind of clash") {
