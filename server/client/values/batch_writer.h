@@ -34,8 +34,6 @@ struct BatchOperation {
     // The index that the name must have. 0: it must not exist. None: there is no condition.
     std::optional<std::uint64_t> index = {};
     std::int64_t growth_bytes = 0;  // as quotas count them; only for forecasts
-    // The value leaves a lease, so this must precede that lease's deletion.
-    bool leaves_lease = false;
     bool keeps_expiry = false;
     std::string ttl = {};  // as the API takes it; empty: none
     std::string_view lease = {};

@@ -59,7 +59,6 @@ BatchOperation planned_operation(std::string name, const StoredValue* stored,
     }
     if (stored != nullptr) {
         operation.index = stored->index;
-        operation.leaves_lease = !stored->lease.empty() && !keeps_expiry;
         operation.growth_bytes -= counted(stored->bytes, stored->lease);
     }
     return operation;
@@ -98,7 +97,7 @@ void PlanWriter::free_space_first() {
         if (operation.joins_next) {
             continue;
         }
-        const bool is_first = std::exchange(growth_bytes, 0) < 0 || operation.leaves_lease;
+        const bool is_first = std::exchange(growth_bytes, 0) < 0;
         for (; first <= at; ++first) {
             (is_first ? order_ : growing).push_back(first);
         }

@@ -194,7 +194,8 @@ TEST_CASE("client: what commands ask") {
          "GET /v1/values/a?consistency=local&min_index=7"},
         {{"get", "a", "--after", "0", "--wait", "90ms"}, "GET /v1/values/a?after=0&wait=90ms"},
         {{"set", "a", "x", "--ttl", "1.5s", "--create"},
-         "PUT /v1/raw/a?ttl=1.5s|Content-Type: application/octet-stream|If-None-Match: *|x"},
+         "PUT /v1/raw/a?ttl=1.5s&lock=false|Content-Type: application/octet-stream|If-None-Match: "
+         "*|x"},
         {{"update", "a", "x", "--index", "4", "--idempotency-key", "k"},
          "PUT /v1/raw/a|Content-Type: application/octet-stream|If-Match: \"4\"|Idempotency-Key: k|"
          "x"},

@@ -59,16 +59,16 @@ TEST_CASE("stream message: events") {
     auto updated = event_of(fsm::Event::Kind::updated, 8, value_of("y", 8, 1));
     updated.prev_value = value_of("\xff", 7);
     CHECK(event_text(updated) == R"({"type":"updated","name":"a","value":"y","index":8,)"
-                                 R"("expire":"1970-01-01T00:00:00.000Z",)"
+                                 R"("expire":"1970-01-01T00:00:00.000Z","lock":true,)"
                                  R"("prev_value":{"value_base64":"/w==","index":7},"cursor":"8"})");
     auto deleted = event_of(fsm::Event::Kind::deleted, 9, value_of("y", 8, 1));
     CHECK(event_text(deleted) ==
           R"({"type":"deleted","name":"a","value":"y","index":8,"expired":false,)"
-          R"("deleted_index":9,"cursor":"9"})");
+          R"("deleted_index":9,"lock":true,"cursor":"9"})");
     deleted.expired = true;
     CHECK(event_text(deleted) ==
           R"({"type":"deleted","name":"a","value":"y","index":8,"expired":true,)"
-          R"("deleted_index":9,"cursor":"9"})");
+          R"("deleted_index":9,"lock":true,"cursor":"9"})");
 }
 
 TEST_CASE("stream message: what an event means to a watch") {

@@ -61,8 +61,9 @@ TEST_CASE("value json: text, bytes and expiry") {
     CHECK(value_json("x") == R"({"name":"a/b","value":"x","index":7})");
     CHECK(value_json("") == R"({"name":"a/b","value":"","index":7})");
     CHECK(value_json("\xff\xfe") == R"({"name":"a/b","value_base64":"//4=","index":7})");
-    CHECK(value_json("x", 5'678'000'000, 1'767'323'040'000'000'000) ==
-          R"({"name":"a/b","value":"x","index":7,"expire":"2026-01-02T03:04:05.678Z"})");
+    CHECK(
+        value_json("x", 5'678'000'000, 1'767'323'040'000'000'000) ==
+        R"({"name":"a/b","value":"x","index":7,"expire":"2026-01-02T03:04:05.678Z","lock":true})");
     // An absurd offset out of the log must not overflow.
     CHECK(Json::parse(value_json("x", INT64_MAX, INT64_MAX))["expire"] ==
           "2262-04-11T23:47:16.854Z");
@@ -114,10 +115,10 @@ TEST_CASE("value json: lists") {
     };
     CHECK(list(false, false, 1000) ==
           R"({"values":[{"name":"a","value":"x","index":1},{"name":"b","value":"y","index":2,)"
-          R"("expire":"1970-01-01T00:00:00.000Z"}]})");
+          R"("expire":"1970-01-01T00:00:00.000Z","lock":true}]})");
     CHECK(list(true, true, 1000) ==
           R"({"values":[{"name":"a","index":1},{"name":"b","index":2,)"
-          R"("expire":"1970-01-01T00:00:00.000Z"}],"next":"b","index":57})");
+          R"("expire":"1970-01-01T00:00:00.000Z","lock":true}],"next":"b","index":57})");
     // At least one item, then the bound; where it ends, the list says so.
     CHECK(list(false, true, 1) == R"({"values":[{"name":"a","index":1}],"next":"a","index":57})");
     std::string empty;

@@ -101,7 +101,7 @@ TEST_CASE("restore: the cluster's id depends only on the file, the list and the 
     const raft::SnapshotContent content{1000, 17};
     const std::uint64_t id = restored_cluster_id(founders_of(three), meta, content, false);
     // All builds of one cluster version must agree, because each node is restored separately.
-    CHECK(id == 0xeb4406cb8e252e76U);
+    CHECK(id == 0x9986653cc56a6f4fU);
     CHECK(id != cluster_id_of(founders_of(three)));
     CHECK(id == restored_cluster_id(founders_of("3=10.0.0.3:70,2=10.0.0.2:70,1=10.0.0.1:70"), meta,
                                     content, false));
