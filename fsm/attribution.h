@@ -5,6 +5,7 @@
 // without a comment or a move pays nothing for these features.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -23,6 +24,12 @@ struct Move {
     std::string_view to = {};    // the name that has the replaced or deleted value now
 
     bool empty() const { return from.empty() && to.empty(); }
+    // What it counts for in limits. Ordinary names are free, so that a rename works in a full
+    // store.
+    std::size_t counted_bytes() const {
+        constexpr std::size_t free_bytes = 128;
+        return std::max(from.size() + to.size(), free_bytes) - free_bytes;
+    }
 };
 
 class Attribution {
@@ -51,6 +58,10 @@ class Attribution {
     // Whether it has a comment or a move, and the size of those.
     bool has_details() const { return bytes_ && bytes_.data()[0] == '\0'; }
     std::size_t detail_bytes() const { return has_details() ? details().size() : 0; }
+    // What they count for in the limits of the data and of earlier versions.
+    std::size_t counted_bytes() const {
+        return has_details() ? comment().size() + move().counted_bytes() : 0;
+    }
 
     // Whether another object has the same bytes; for tests.
     bool is_shared() const { return bytes_.is_shared(); }

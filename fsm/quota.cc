@@ -37,11 +37,9 @@ std::string_view StateMachine::Quota::lease_after(const Write::Operation& put) c
     return put.keeps_expiry ? machine_.values_.find(put.name)->lease().or_empty() : put.lease;
 }
 
-// It leaves out the old name of a moved value, so that a rename works in a full store. That name
-// counts from then on, and a value has only one.
 std::uint64_t StateMachine::Quota::bytes_after(const Write::Operation& put) const {
     return value_overhead_bytes + put.name.size() + put.value.size() + lease_after(put).size() +
-           machine_.attribution_.detail_bytes();
+           machine_.attribution_.detail_bytes() + put.move.counted_bytes();
 }
 
 std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {

@@ -27,7 +27,7 @@ Index oldest_ended_at(const Stored& stored) {
 std::uint64_t budget_bytes(const PastValue& version) {
     constexpr std::uint64_t overhead_bytes = 150;
     return overhead_bytes + version.bytes.or_empty().size() + version.lease.or_empty().size() +
-           version.notes.attribution.detail_bytes();
+           version.notes.attribution.counted_bytes();
 }
 
 std::uint64_t budget_bytes(const Past& past) {
@@ -40,7 +40,8 @@ std::uint64_t budget_bytes(const Past& past) {
 
 std::uint64_t budget_bytes(const DeletedValue& deleted) {
     constexpr std::uint64_t overhead_bytes = 300;
-    return overhead_bytes + deleted.name.size() + deleted.deletion.notes.attribution.detail_bytes();
+    return overhead_bytes + deleted.name.size() +
+           deleted.deletion.notes.attribution.counted_bytes();
 }
 
 void VersionShares::update(Stored& stored, std::int64_t grown_bytes) {

@@ -37,7 +37,7 @@ class Stored {
     std::uint64_t data_bytes() const {
         const std::uint64_t bytes = value_overhead_bytes + name_bytes_ + bytes_.size();
         return has_details_ ? bytes + details_->lease.or_empty().size() +
-                                  details_->attribution.detail_bytes()
+                                  details_->attribution.counted_bytes()
                             : bytes;
     }
     const Attribution& attribution() const {

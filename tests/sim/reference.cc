@@ -302,7 +302,7 @@ void Reference::take(const fsm::Event& event, std::int64_t stamp_ns, std::int64_
     if (event.kind != fsm::Event::Kind::deleted) {
         value = event.value;
     }
-    versions_[event.name].push_back({event.at_index, value, event.attribution.detail_bytes()});
+    versions_[event.name].push_back({event.at_index, value, event.attribution.counted_bytes()});
     if (!event.expired) {
         return;
     }

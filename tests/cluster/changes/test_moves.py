@@ -72,8 +72,14 @@ def test_a_rename_works_in_a_full_store(make_cluster):
     client = ready(cluster)
     write(client, {"old": "x" * (10_000 - 203)})
     carry_out(client, "rename", source="old", to="new")
-    assert usage(cluster.nodes[0])["bytes"] == 10_000 + len("old")
+    assert usage(cluster.nodes[0])["bytes"] == 10_000
     expect(transact(client, [move("new", "much-longer")]), 507)
+    source = "s" * 1000
+    operations = [{"put": {"name": "new", "value": "x" * 9000, "moved_from": source}}, {"delete": {"name": source}}]
+    expect(transact(client, operations), 507)
+    operations[0]["put"]["value"] = ""
+    expect(transact(client, operations), 200)
+    assert usage(cluster.nodes[0])["bytes"] == 203 + 1000 - 128
 
 
 @harness.quick
