@@ -354,6 +354,8 @@ std::optional<Write> decode_transaction(const server::v1::TransactionCommand& co
 }
 
 void take_moved_values(const StateMachine& machine, Write& write) {
+    std::size_t moved_bytes = 0;
+    std::size_t largest_bytes = 0;
     for (Write::Operation& put : write.operations) {
         // Without a source, the removal fails.
         std::optional<Value> source = put.takes_value ? machine.get(put.move.from) : std::nullopt;
@@ -365,7 +367,11 @@ void take_moved_values(const StateMachine& machine, Write& write) {
         put.shared_value = std::move(source->bytes);
         put.value = *put.shared_value;
         put.lease = write.moved_leases.emplace_back(std::move(source->lease)).or_empty();
+        moved_bytes += put.value.size();
+        largest_bytes = std::max(largest_bytes, put.value.size());
     }
+    // The history gets these bytes, although the command is small.
+    write.breaks_limits = moved_bytes > std::max(largest_bytes, returned_bytes_max);
 }
 
 Output transaction_output(const Write& write, const Write::Outcome& outcome,

@@ -177,7 +177,9 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
     const Index current = index_of(operation.name);
     if (!operation.condition.holds(current)) {
         fail(operation, operation.name, Reason::condition);
-    } else if (operation.spares_lease && machine_.leases_.ties().contains(operation.name)) {
+    } else if (operation.spares_lease &&
+               (machine_.leases_.ties().contains(operation.name) ||
+                (operation.action == Action::remove && new_ties_.contains(operation.name)))) {
         fail(operation, operation.name, Reason::is_lease);
     } else if (deletes_too_many(operation, current != 0)) {
         fail(operation, operation.name, Reason::too_many);
@@ -190,6 +192,16 @@ void StateMachine::WriteEngine::count_new_ties() {
             const Stored* const value = find(operation.name);
             const bool is_tied = value != nullptr && value->lease().or_empty() == operation.lease;
             new_ties_[operation.lease] += is_tied ? 0 : 1;
+        }
+    }
+    // A value that moves away leaves its place to its target.
+    for (const Operation& operation : write_.operations) {
+        const bool moves = operation.action == Action::remove && !operation.move.to.empty();
+        if (const Stored* const value = moves ? find(operation.name) : nullptr) {
+            const auto ties = new_ties_.find(value->lease().or_empty());
+            if (ties != new_ties_.end() && ties->second > 0) {
+                --ties->second;
+            }
         }
     }
 }

@@ -144,13 +144,14 @@ server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
     server::v1::Transaction transaction;
     transaction.set_omits_prev_values(true);
     transaction.set_spares_leases(true);  // a new tie doesn't change the index of its lease
-    for (Item& item : result.items) {
-        if (item.change_count() != 0) {
-            add_operations(item, now_ns, transaction);
-        }
-        for (std::optional<Value>* const value : {&item.now, &item.wanted}) {
-            if (value->has_value()) {
-                (*value)->bytes = nullptr;
+    // Tied values come last, because an undo may restore their lease too.
+    for (const bool are_tied : {false, true}) {
+        for (Item& item : result.items) {
+            if (item.change_count() != 0 && (item.wanted && item.wanted->lease) == are_tied) {
+                add_operations(item, now_ns, transaction);
+                if (item.wanted) {
+                    item.wanted->bytes = nullptr;
+                }
             }
         }
     }

@@ -136,6 +136,8 @@ void CopyPlanner::add_item(Item item) {
         page_.add_omitted(std::move(item), {of_source->reason, detail});
     } else if (const auto of_target = omission_of(request, item.name, item.now)) {
         page_.add_omitted(std::move(item), *of_target);
+    } else if (const auto of_tie = tie_omission(planning_.reads, item.name, item.wanted)) {
+        page_.add_omitted(std::move(item), *of_tie);
     } else if (is_in_source(item)) {
         page_.add_conflict(std::move(item), Item::Reason::inside_source,
                            "would be inside the source again");

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -60,6 +61,7 @@ class Reads {
     virtual Procedure<Result<std::optional<Value>>> get(std::string name,
                                                         std::optional<Index> at) = 0;
     virtual Procedure<Result<ChangesPage>> changes(ChangesQuery query) = 0;
+    virtual bool may_write(std::string_view name) const = 0;
 };
 
 }  // namespace cairn::plan

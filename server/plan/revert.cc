@@ -126,16 +126,16 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_folder() {
 
 Procedure<std::optional<Problem>> RevertPlanner::add_item(Item item) {
     std::optional<Omission> omission = omission_of(item);
-    if (!omission && is_same(item.now, item.wanted)) {
-        page_.add_unchanged(std::move(item));
-        co_return std::nullopt;
+    if (!omission && !item.now && has_expired(item.wanted, planning_.now_ns)) {
+        omission = expired_omission;
     }
-    if (!omission && has_expired(item.wanted, planning_.now_ns)) {
-        if (item.now) {
-            item.wanted.reset();
-        } else {
-            omission = expired_omission;
+    if (!omission) {
+        item.wanted = value_to_restore(item.now, item.wanted, planning_.now_ns);
+        if (is_same(item.now, item.wanted)) {
+            page_.add_unchanged(std::move(item));
+            co_return std::nullopt;
         }
+        omission = tie_omission(planning_.reads, item.name, item.wanted);
     }
     if (!omission && item.wanted && item.wanted->lease) {
         const Result<bool> has_ended = co_await leases_.has_ended(*item.wanted);

@@ -26,6 +26,25 @@ bool is_same(const std::optional<Value>& a, const std::optional<Value>& b) {
     return a && b ? has_same_content(*a, *b) && a->type == b->type : !a && !b;
 }
 
+std::optional<Value> value_to_restore(const std::optional<Value>& now,
+                                      const std::optional<Value>& then, std::int64_t now_ns) {
+    if (!has_expired(then, now_ns)) {
+        return then;
+    }
+    const bool is_kept_alive =
+        now && now->expire_ns != 0 && now->bytes.or_empty() == then->bytes.or_empty();
+    return is_kept_alive ? now : std::nullopt;
+}
+
+std::optional<Omission> tie_omission(const Reads& reads, std::string_view name,
+                                     const std::optional<Value>& wanted) {
+    if (wanted && wanted->lease && !reads.may_write(*wanted->lease) && reads.may_write(name)) {
+        return Omission{Item::Reason::lease,
+                        "would be tied to a lease that your token can't write"};
+    }
+    return std::nullopt;
+}
+
 std::optional<Omission> omission_of(const Request& request, std::string_view name,
                                     const std::optional<Value>& value) {
     if (fsm::is_reserved(name)) {

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "server/plan/plan.h"
+#include "server/plan/reads.h"
 
 namespace cairn::plan {
 
@@ -28,6 +29,14 @@ bool is_same(const std::optional<Value>& a, const std::optional<Value>& b);
 inline bool has_expired(const std::optional<Value>& value, std::int64_t now_ns) {
     return value && value->expire_ns != 0 && value->expire_ns <= now_ns;
 }
+// Returns what a name that has `now` gets instead of its earlier value `then`. An expired one stays
+// gone, unless somebody has kept it alive by writing it again, as with a heartbeat.
+std::optional<Value> value_to_restore(const std::optional<Value>& now,
+                                      const std::optional<Value>& then, std::int64_t now_ns);
+// Returns why the caller can't tie `wanted` to its lease. A caller who can't write the name either
+// only previews the plan for somebody else.
+std::optional<Omission> tie_omission(const Reads& reads, std::string_view name,
+                                     const std::optional<Value>& wanted);
 
 // Returns why a plan neither writes, deletes nor copies the name that has this value.
 std::optional<Omission> omission_of(const Request& request, std::string_view name,

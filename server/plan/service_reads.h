@@ -40,6 +40,9 @@ class ServiceReads final : public Reads {
     Procedure<Result<ValuesPage>> list(ValuesQuery query) override;
     Procedure<Result<std::optional<Value>>> get(std::string name, std::optional<Index> at) override;
     Procedure<Result<ChangesPage>> changes(ChangesQuery query) override;
+    bool may_write(std::string_view name) const override {
+        return context_.caller.allows({fsm::Access::write, name});
+    }
 
  private:
     template <class Outcome>

@@ -60,6 +60,7 @@ class UndoPlanner {
     Step read_conflicting_values();
     Step find_renewals();
     Step mark_leases();
+    Step find_ended_leases();
 
     Fate own_fate(std::string_view name, const Target& target) const;
     // Returns what it means for the other names of its moves, if they can't be taken back.
@@ -71,7 +72,7 @@ class UndoPlanner {
 
     // The value that the name gets.
     std::optional<Value> wanted(const Target& target) const {
-        return has_expired(target.then, planning_.now_ns) ? std::nullopt : target.then;
+        return value_to_restore(target.now, target.then, planning_.now_ns);
     }
     bool is_restored(const Target& target) const { return is_same(target.now, wanted(target)); }
     bool is_written(const Fate& fate) const {
@@ -99,7 +100,8 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
     std::optional<Problem> problem = co_await read_targets();
     const bool has_more = !problem && keep_page();
     for (const auto step : {&UndoPlanner::find_other_changes, &UndoPlanner::read_conflicting_values,
-                            &UndoPlanner::find_renewals, &UndoPlanner::mark_leases}) {
+                            &UndoPlanner::find_renewals, &UndoPlanner::mark_leases,
+                            &UndoPlanner::find_ended_leases}) {
         if (!problem) {
             problem = co_await (this->*step)();
         }
@@ -234,6 +236,11 @@ bool UndoPlanner::keep_page() {
         }
     }
     const bool has_more = next != targets_.end();
+    for (const auto& [name, target] : targets_) {
+        if (target.is_on_page && target.then && target.then->lease) {
+            kept.emplace(*target.then->lease);
+        }
+    }
     moves_.add_groups(kept);
     unrecorded_.add_sources(kept);
     moves_.add_groups(kept);
@@ -348,12 +355,9 @@ UndoPlanner::Step UndoPlanner::find_renewals() {
 }
 
 UndoPlanner::Step UndoPlanner::mark_leases() {
-    const auto is_changed = [this](std::string_view name, const Target& target) {
-        return own_fate(name, target).kind == Fate::Kind::change;
-    };
     const std::vector<std::string_view> existing =
-        names_if([&](std::string_view name, const Target& each) {
-            return each.now && is_changed(name, each);
+        names_if([this](std::string_view name, const Target& each) {
+            return each.now && own_fate(name, each).kind == Fate::Kind::change;
         });
     const Result<Names> leases = co_await find_leases(planning_.reads, existing);
     if (!leases) {
@@ -362,15 +366,31 @@ UndoPlanner::Step UndoPlanner::mark_leases() {
     for (const std::string& name : *leases) {
         targets_.at(name).now->is_lease = true;
     }
+    co_return std::nullopt;
+}
+
+// The undo itself can bring a lease back, or delete it. It may leave out a name of a move, so such
+// a name counts as no lease.
+UndoPlanner::Step UndoPlanner::find_ended_leases() {
     LeaseLookup lookup(planning_.reads);
     for (auto& [name, target] : targets_) {
-        if (target.then && target.then->lease && wanted(target) && is_changed(name, target)) {
-            const Result<bool> has_ended = co_await lookup.has_ended(*target.then);
-            if (!has_ended) {
-                co_return has_ended.error();
-            }
-            target.has_ended_lease = *has_ended;
+        const std::optional<Value> tied = wanted(target);
+        if (!tied || !tied->lease || own_fate(name, target).kind != Fate::Kind::change) {
+            continue;
         }
+        const auto lease = targets_.find(*tied->lease);
+        if (lease != targets_.end() && lease->second.is_selected &&
+            own_fate(lease->first, lease->second).kind == Fate::Kind::change) {
+            const std::optional<Value> restored = wanted(lease->second);
+            target.has_ended_lease =
+                !restored || restored->lease || moves_.find(lease->first) != nullptr;
+            continue;
+        }
+        const Result<bool> has_ended = co_await lookup.has_ended(*tied);
+        if (!has_ended) {
+            co_return has_ended.error();
+        }
+        target.has_ended_lease = *has_ended;
     }
     co_return std::nullopt;
 }
@@ -393,12 +413,22 @@ Fate UndoPlanner::own_fate(std::string_view name, const Target& target) const {
         return target.was_changed ? Fate{conflict, {Item::Reason::changed, "has changed since"}}
                                   : Fate{omitted, {Item::Reason::conflict, "has changed since"}};
     }
+    if (const auto omission = tie_omission(planning_.reads, name, wanted(target))) {
+        return {omitted, *omission};
+    }
     return target.has_ended_lease ? Fate{omitted, ended_lease_omission} : Fate();
 }
 
 std::optional<Fate> UndoPlanner::fate_of_group(std::string_view name, const Target& target) const {
-    const bool is_source = moves_.find(name)->is_source;
+    const UndoneMoves::Member& member = *moves_.find(name);
+    const bool is_source = member.is_source;
     const Fate& fate = target.fate;
+    // The value can't return to this name, but it has lived on under its new one.
+    if (member.holder != nullptr && has_expired(target.then, planning_.now_ns) &&
+        targets_.find(member.holder->name)->second.now) {
+        return Fate{Fate::Kind::omitted,
+                    {Item::Reason::expired, "was moved here, and would have expired by now"}};
+    }
     if (fate.kind == Fate::Kind::unchanged || fate.cause.reason == Item::Reason::expired) {
         // The name is back, but an undone move may have taken the other write's value along.
         return is_source && target.has_write_between

@@ -201,9 +201,9 @@ Problem grant_problem(const fsm::Output& output, const std::vector<std::string_v
 Result<v1::TransactionOutput> transaction_output(const fsm::Output& output, int operation_count,
                                                  const WriteSubject& subject) {
     if (output.kind == fsm::Output::Kind::transaction && output.status == fsm::Status::invalid) {
-        return invalid("The transaction would return more than " +
+        return invalid("The transaction would return or move more than " +
                            std::to_string(fsm::returned_bytes_max) +
-                           " bytes of values; get fewer at once.",
+                           " bytes of values; get or move fewer at once.",
                        Reason::result_too_large);
     }
     v1::TransactionOutput message;

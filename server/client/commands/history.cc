@@ -24,25 +24,21 @@ namespace {
 // Adds the versions that a moved value had under its earlier names, each with its "name". They
 // stand by their indexes among those of the present name.
 void add_earlier_names(const std::string& name, VersionList& history, Session& session) {
-    constexpr int moves_max = 10;
-    const auto move_in = [](const Json& versions) {
-        const auto found = std::ranges::find_if(
-            versions, [](const Json& version) { return !name_of(version, "moved_from").empty(); });
-        return found == versions.end()
-                   ? ListVersions()
-                   : ListVersions{name_of(*found, "moved_from"), number_of(*found, "index")};
-    };
+    constexpr std::size_t moves_max = 20;
     std::set<std::pair<std::string, std::uint64_t>> known;
     for (const Json& version : history.versions) {
         known.emplace(name, number_of(version, "index"));
     }
-    ListVersions earlier = move_in(history.versions);
-    for (int count = 0; count < moves_max && !earlier.name.empty(); ++count) {
-        const auto found = call(session.endpoints, earlier);
-        if (found.status() == exit_not_found) {
-            break;
+    std::size_t move_count = 0;
+    // The list grows while this goes through it.
+    for (std::size_t position = 0; position < history.versions.size(); ++position) {
+        const ListVersions earlier{name_of(history.versions[position], "moved_from"),
+                                   number_of(history.versions[position], "index")};
+        if (earlier.name.empty() || ++move_count > moves_max) {
+            continue;
         }
-        if (!found) {
+        const auto found = call(session.endpoints, earlier);
+        if (!found && found.status() != exit_not_found) {
             throw RequestFailure{found.asked, {}};
         }
         for (Json version : found->versions) {
@@ -52,9 +48,8 @@ void add_earlier_names(const std::string& name, VersionList& history, Session& s
             }
         }
         history.has_more = history.has_more || found->has_more;
-        earlier = move_in(found->versions);
     }
-    history.has_more = history.has_more || !earlier.name.empty();
+    history.has_more = history.has_more || move_count > moves_max;
     const auto rank_of = [](const Json& version) {
         return std::pair(number_of(version, "index"), name_of(version).empty());
     };
@@ -205,7 +200,8 @@ class HistoryCommand final : public ClusterCommand {
         if (!keeps_expiry_ && !is_permanent_ && ttl_.empty()) {
             restore_expiry(session, versions, version, put);
         }
-        put.is_setting = is_deleted && !put.ttl.empty();
+        put.is_setting =
+            is_deleted ? !put.ttl.empty() : is_permanent_ && versions.front().contains("lock");
         const auto written = call(session.endpoints, put);
         return report_response(session, written.asked,
                                put_text(written, !is_deleted, session.shows_values));

@@ -53,9 +53,14 @@ std::string move_text(const Json& change) {
     const std::string from = name_of(change, "moved_from");
     const std::string to = name_of(change, "moved_to");
     if (from.empty()) {
-        return to.empty() ? "" : "moved to " + server::in_quotes(to);
+        const bool is_deletion =
+            change.contains("deleted") || string_of(change, "type") == "deleted";
+        return to.empty() ? ""
+                          : (is_deletion ? "moved to " : "the previous value moved to ") +
+                                server::in_quotes(to);
     }
-    return "moved from " + server::in_quotes(from);
+    return "moved from " + server::in_quotes(from) +
+           (to.empty() ? "" : "; the previous value moved to " + server::in_quotes(to));
 }
 
 }  // namespace cairn::client

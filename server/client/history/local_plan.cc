@@ -31,6 +31,9 @@ class BlockingReads final : public plan::Reads {
         co_return read_changes(query);
     }
 
+    bool may_write(std::string_view name) const override { return limits_.may_write(name); }
+    std::int64_t now_ns() const { return limits_.clock().utc_ns(); }
+
     // Throws the node's error if the planner has only passed it on.
     void throw_if_from_node(const plan::Problem& problem) const {
         if (refusal_ && problem.detail == refusal_->verdict.reason) {
@@ -47,6 +50,7 @@ class BlockingReads final : public plan::Reads {
     plan::Problem forbidden_or_throw(const Asked& asked);
 
     Session& session_;
+    const WriteLimits limits_{session_.endpoints};
     std::optional<Asked> refusal_;  // the last one
 };
 
@@ -151,7 +155,7 @@ plan::Result<plan::Summary> make_local_plan(const plan::Request& request, const 
     BlockingReads reads(session);
     plan::Planning planning{.reads = reads,
                             .index = present_index(session),
-                            .now_ns = WriteLimits(session.endpoints).clock().utc_ns(),
+                            .now_ns = reads.now_ns(),
                             .held_bytes_max = held_bytes_max()};
     plan::Result<plan::Summary> result;
     server::Procedures([] {}).spawn(keep_result(plan::make_plan(request, planning, sink), result));

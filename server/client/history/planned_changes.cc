@@ -1,6 +1,7 @@
 #include "server/client/history/planned_changes.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -112,7 +113,7 @@ void PlannedChanges::add_change(const plan::Item& item) {
                          item.is_rename ? -quota_bytes(item.source, wanted) : 0};
     }
     if (item.moved_from.empty() && item.moved_to.empty()) {
-        offsets_.push_back(spool(write, expire_ns));
+        (write.lease.empty() ? offsets_ : tied_offsets_).push_back(spool(write, expire_ns));
     } else {
         moved_[item.name] = {spool(write, expire_ns), item.moved_from, item.moved_to};
     }
@@ -175,6 +176,7 @@ void PlannedChanges::clear() {
     conflict_messages_.clear();
     writes_ = {};
     offsets_.clear();
+    tied_offsets_.clear();
     moved_.clear();
 }
 
@@ -257,6 +259,8 @@ BatchOperation PlannedChanges::operation_at(std::size_t position, bool has_check
 
 BatchSource PlannedChanges::operations(bool has_checks) {
     join_moves();
+    std::ranges::copy(std::exchange(tied_offsets_, {}), std::back_inserter(offsets_));
+    joins_next_.resize(offsets_.size());
     return {offsets_.size(), [this, has_checks](std::size_t position) {
                 return operation_at(position, has_checks);
             }};

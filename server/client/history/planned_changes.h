@@ -76,8 +76,9 @@ class PlannedChanges {
     importing::Spool conflict_json_;
     std::vector<std::string> conflict_messages_;
     importing::Spool writes_;
-    std::vector<std::uint64_t> offsets_;  // in `writes_`
-    std::vector<bool> joins_next_;        // for each of them
+    std::vector<std::uint64_t> offsets_;       // in `writes_`
+    std::vector<bool> joins_next_;             // for each of them
+    std::vector<std::uint64_t> tied_offsets_;  // they come last, after their leases
     // The writes that are linked by moves, until join_moves() adds them to `offsets_`.
     struct Moved {
         std::uint64_t offset = 0;

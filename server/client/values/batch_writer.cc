@@ -13,7 +13,9 @@
 namespace cairn::client {
 namespace {
 
-constexpr std::string_view envelope_without_prev_values = R"({"prev_values":false,"operations":[)";
+constexpr std::string_view plain_envelope = R"({"prev_values":false,"operations":[)";
+constexpr std::string_view sparing_envelope =
+    R"({"prev_values":false,"spare_leases":true,"operations":[)";
 
 void append_compact_value(std::string_view bytes, std::string& json) {
     std::size_t escape_bytes = 0;
@@ -115,7 +117,7 @@ std::size_t BatchWriter::fitting(const BatchSource& source, std::size_t first) c
 }
 
 void BatchWriter::fit_to(std::size_t max_value_bytes) {
-    constexpr std::size_t envelope_bytes = envelope_without_prev_values.size() + 2;
+    constexpr std::size_t envelope_bytes = sparing_envelope.size() + 2;
     bytes_max_ = std::min(bytes_max_, 6 * max_value_bytes + base_body_bytes - envelope_bytes);
 }
 
@@ -135,7 +137,7 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
         }
         Batch batch = batch_at(source, done);
         const std::size_t size_bytes = batch.operations.size();
-        batch.operations.insert(0, envelope_without_prev_values).append("]}");
+        batch.operations.insert(0, spares_leases_ ? sparing_envelope : plain_envelope).append("]}");
         auto [asked, committed] =
             call(endpoints_, Transaction{.body = batch.operations, .comment = comment_});
         if (asked.verdict.exit_status == exit_done) {

@@ -70,6 +70,9 @@ class BatchWriter {
     std::size_t operations_max() const { return cluster_operations_max_; }
     std::size_t bytes_max() const { return bytes_max_; }
 
+    // Makes a transaction fail if it would write or delete a lease that values are tied to.
+    void spare_leases() { spares_leases_ = true; }
+
     // How many operations from `first` on the next transaction would have.
     std::size_t fitting(const BatchSource& source, std::size_t first) const;
 
@@ -96,6 +99,7 @@ class BatchWriter {
 
     Endpoints& endpoints_;
     std::string comment_;
+    bool spares_leases_ = false;
     std::size_t cluster_operations_max_ = fsm::small_transaction_operations_max;
     std::size_t operations_max_ = cluster_operations_max_;  // less after a refusal
     // What nodes accept, unless a small --max-value-bytes or a proxy makes them respond with 413.

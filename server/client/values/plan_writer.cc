@@ -73,6 +73,7 @@ PlanWriter::PlanWriter(const PlanOptions& options, Session& session, BatchSource
       rest_advice_(std::move(rest_advice)),
       order_(plan_.count) {
     std::iota(order_.begin(), order_.end(), std::size_t{0});
+    writer_.spare_leases();  // a new tie doesn't change the index of its lease
 }
 
 BatchSource PlanWriter::ordered() const {

@@ -55,6 +55,13 @@ def test_the_conditions_of_a_move(cluster, name):
     assert contents(client, f"{name}/") == {"a": "a", "b": ""}
 
 
+def test_a_transaction_moves_only_so_many_bytes(cluster, name):
+    client, names = ready(cluster), [f"{name}/{number}" for number in range(5)]
+    write(client, dict.fromkeys(names, "x" * 10**6))
+    expect(transact(client, [move(each, each + "b") for each in names]), 400, "result_too_large")
+    expect(transact(client, [move(each, each + "b") for each in names[1:]]), 200)
+
+
 def test_a_caller_sees_only_the_names_that_it_may_read(make_cluster):
     cluster = make_cluster(1).require_tokens()
     admin, client = ready(cluster), cluster.nodes[0].client()
@@ -139,6 +146,8 @@ def test_the_history_of_a_value_continues_across_moves(cluster, name):
     assert f'delete {b} (moved to "{c}")' in cairn(ports, "changes", "--since", str(index - 1)).stdout.decode()
     assert cairn(ports, "history", c, "--restore", str(first)).returncode == 0
     assert contents(client, f"{name}/") == {"a": "unrelated", "c": "1"}
+    carry_out(client, "rename", source=a, to=c, overwrite=True)
+    assert {b"unrelated", b"3", b"2"} <= set(cairn(ports, "history", c).stdout.split())
 
 
 def test_each_step_of_a_large_change_has_both_halves(make_cluster):

@@ -83,14 +83,14 @@ def test_locks_stay_and_other_values_keep_their_expiry(cluster, name):
     client = plans.ready(cluster)
     for planner, ports in each_planner(cluster):
         folder = f"{name}/{planner}"
-        for rest, more in (("brief", {"ttl": "4m"}), ("offer", {"ttl": "2h"}), ("owner", {}),
+        for rest, more in (("brief", {"ttl": "4m", "create": True}), ("offer", {"ttl": "2h"}), ("owner", {}),
                            ("tied", {"lease": f"{folder}/a/owner"})):
             client.put(f"{folder}/a/{rest}", "1", **more)
         before = plans.listed(client, f"{folder}/")
         lines = lines_of(cairn(ports, "rename", f"{folder}/a", f"{folder}/b", "--keys-only"), folder)
-        assert "create b/offer (with an expiry)" in lines and lines[-1].endswith("; 3 left out"), lines
+        assert "create b/offer (with an expiry)" in lines and lines[-1].endswith("; 2 left out"), lines
         after = plans.listed(client, f"{folder}/")
-        assert list(after) == ["a/brief", "a/owner", "a/tied", "b/offer"]
+        assert list(after) == ["a/brief", "a/owner", "b/offer", "b/tied"] and after["b/tied"]["lease"] == f"{folder}/a/owner"
         old, new = (datetime.datetime.fromisoformat(value["expire"]) for value in (before["a/offer"], after["b/offer"]))
         assert abs(new - old).total_seconds() < 5 * harness.slowness, (old, new)
         refused(cairn(ports, "copy", f"{folder}/a/brief", f"{folder}/c"), "the value is left out")

@@ -29,36 +29,34 @@ def test_a_lock_with_the_name_of_a_deleted_value(make_cluster):
     index = client.put("app/job", "same").json["index"]
     first, retry = (client.request("DELETE", "/v1/values/app/job", headers={"Idempotency-Key": "k"}).json for _ in "12")
     assert first == retry
-    cairn(cluster, "set", "app/job", "same", "--ttl", "1h")
+    client.put("app/job", "same", ttl="1h", create=True)
     assert "left out" in cairn(cluster, "revert", "app/", "--to", str(index)).stdout
-    cairn(cluster, "undo", str(retry["deleted_index"]), status=4)
+    cairn(cluster, "undo", str(retry["deleted_index"]), status=1)
     cairn(cluster, "delete", "app/job")
     cairn(cluster, "undo", str(retry["deleted_index"]))
     assert client.get("app/job").json.keys() == {"name", "value", "index"}
 
 
-def test_undo_last_takes_no_override_for_a_lock(make_cluster):
+def test_undo_last_takes_back_a_setting_with_a_ttl(make_cluster):
     cluster = make_cluster(1)
     for last in ("set log trace --ttl 1h", "delete log"):
-        for line in ("set log info", "set log debug --ttl 1h", f"set other {last[0]}", last):
+        for line in ("set log info", "set log debug --ttl 1h", "set other kept", last, "undo --last"):
             cairn(cluster, *line.split())
-        assert "left out log" in cairn(cluster, "undo", "--last", status=1).stdout
-    for line in ("set lock me --ttl 1h", "set other wrong", "delete lock", "undo --last"):
-        cairn(cluster, *line.split())
-    assert cluster.leader().client().get("other").json["value"] == "d"
+        found = cluster.leader().client().get("log").json
+        assert found["value"] == "debug" and "expire" in found and cairn(cluster, "get", "other").stdout.strip() == "kept"
 
 
-def test_undo_last_passes_over_only_locks_and_what_is_gone(make_cluster):
+def test_undo_last_passes_over_only_locks_and_says_so(make_cluster):
     cluster = make_cluster(1)
     client = cluster.leader().client()
     client.put("session", "")
     for ending in ({"ttl": "1h"}, {"lease": "session"}):
-        index = client.put("app/db", "new").json["index"]
+        client.put("app/db", "new")
         client.put("flags/debug", "true", **ending)
-        error = cairn(cluster, "undo", "--last", status=1).stderr
-        assert '"flags/debug"' in error and f'"app/db": cairn undo {index}' in error and client.get("app/db").status == 200
-        cairn(cluster, "delete", "flags/debug")
+        assert cairn(cluster, "undo", "--last").stderr == ""
+        assert (client.get("flags/debug").status, client.get("app/db").status) == (404, 200)
+        client.put("app/pool", "new")
         client.put(".etcd-leases/00000000000000ab", "3600", ttl="1h")
         assert client.put("mutex/ab", "", lease=".etcd-leases/00000000000000ab").status in (200, 201)
-        cairn(cluster, "lock", "job", "--", harness.binary, "undo", "--last")
-        assert client.get("app/db").status == 404
+        assert 'locks, such as "job"' in cairn(cluster, "lock", "job", "--", harness.binary, "undo", "--last").stderr
+        assert client.get("app/pool").status == 404

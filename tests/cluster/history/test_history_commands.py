@@ -441,7 +441,7 @@ def test_undo_last_warns_of_earlier_batches():
 
     def respond(request):
         changes = [change(8)] * 128 if "until=8" in request.path else [] if "since=9" in request.path else [change(9)]
-        request.answer(200, {"changes": changes, "values": [], "index": 10, "cluster_id": "1" * 16})
+        request.answer(200, {"changes": changes, "values": [], "index": 10, "cluster_id": "1" * 16, "store": "default"})
 
     with StandIn(respond) as node:
         refused(cairn([node.port], "undo", "--last"), "takes back one transaction", status=0)
