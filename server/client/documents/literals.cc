@@ -59,6 +59,12 @@ std::optional<std::string> without_yaml_spelling(std::string_view text) {
     return number ? std::optional(sign + *number) : std::nullopt;
 }
 
+// TOML 1.1 reads YAML's 22:22 as a time, and parsers of TOML 1.0 refuse the whole file.
+bool lacks_seconds(std::string_view text) {
+    const std::size_t colon = text.find(':');
+    return colon != std::string_view::npos && text.find(':', colon + 1) != colon + 3;
+}
+
 }  // namespace
 
 NodeType type_of(Syntax syntax, const DocumentNode& node) {
@@ -115,6 +121,9 @@ std::optional<DocumentNode> literal_in(Syntax syntax, std::string_view text) {
     }
     if (syntax == Syntax::yaml) {
         return unquoted(syntax, with_yaml_spelling(std::string(text)));
+    }
+    if (lacks_seconds(text)) {
+        return std::nullopt;
     }
     if (std::optional<DocumentNode> node = unquoted(syntax, std::string(text))) {
         return node;

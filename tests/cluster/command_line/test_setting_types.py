@@ -122,6 +122,13 @@ def test_each_format_has_its_own_spelling(cluster, directory, name):
     assert typed(parse("yaml", folder.export("--format", "yaml"))) == typed(parse("toml", text))
 
 
+def test_toml_gets_no_time_without_seconds(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    folder.sync("a.yaml", "a: 22:22\nb: 2026-01-02T10:00\nc: 2026-01-02T10:00+01:00\nd: 10:00:30\n")
+    assert parse("toml", folder.export("--format", "toml")) == [
+        {"a": "22:22", "b": "2026-01-02T10:00", "c": "2026-01-02T10:00+01:00", "d": datetime.time(10, 0, 30)}]
+
+
 def test_an_export_for_import_has_the_marks(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     folder.sync("a.yaml", "number: 1\nstring: '1'\nword: a")
