@@ -204,6 +204,14 @@ bool is_respelled(const FileSettings& settings, const std::string& rest, const S
             is_same_literal(*settings.syntax, value.bytes, written));
 }
 
+// Whether an export makes a string of the value only because the syntax lacks its type, as JSON
+// lacks dates.
+bool lacks_type_of(Syntax syntax, const StoredValue& value) {
+    Document owner;
+    return value.type == fsm::ValueType::other && !literal_in(syntax, value.bytes) &&
+           parse_nested_value(value.bytes, owner) == nullptr;
+}
+
 // A list that only has another layout counts as unchanged, because exports and imports give lists
 // their own. A line that `echo` has ended, or a literal that the file spells differently, is
 // written again, since readers get its bytes. But it is no drift, because an export wouldn't change
@@ -212,11 +220,17 @@ void match_settings(const StoredValues& values, bool is_dry_run, FileSettings& s
     std::set<std::string> respelled;
     for (auto& [rest, bytes] : settings.values) {
         const auto stored = values.find(rest);
-        if (stored == values.end() || stored->second.bytes == bytes ||
-            !is_respelled(settings, rest, stored->second)) {
+        if (stored == values.end()) {
             continue;
         }
         const std::string& old = stored->second.bytes;
+        if (old == bytes && settings.syntax && type_in(settings, rest) == fsm::ValueType::string &&
+            lacks_type_of(*settings.syntax, stored->second)) {
+            settings.types.erase(rest);
+        }
+        if (old == bytes || !is_respelled(settings, rest, stored->second)) {
+            continue;
+        }
         Document owner;
         if (parse_list_value(old, owner) != nullptr &&
             server::flag_text(old) != server::flag_text(bytes)) {

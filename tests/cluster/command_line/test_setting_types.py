@@ -129,6 +129,16 @@ def test_toml_gets_no_time_without_seconds(cluster, directory, name):
         {"a": "22:22", "b": "2026-01-02T10:00", "c": "2026-01-02T10:00+01:00", "d": datetime.time(10, 0, 30)}]
 
 
+def test_a_type_that_a_format_lacks_is_no_drift(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    folder.sync("a.yaml", text := "a: 2026-01-02\nb:\nc: .inf\nd: 22:22\n")
+    for kind in ("json", "toml"):
+        assert "nothing to change" in folder.sync(f"b.{kind}", folder.export("--format", kind), "--dry-run")
+    assert "nothing to change" in folder.sync("b.json", '{"a": "2026-01-02"}')
+    assert typed(parse("yaml", folder.export("--format", "yaml"))) == typed(parse("yaml", text))
+    assert "becomes a string" in folder.sync("b.toml", 'a = "2026-01-02"')
+
+
 def test_an_export_for_import_has_the_marks(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     folder.sync("a.yaml", "number: 1\nstring: '1'\nword: a")
