@@ -46,6 +46,11 @@ class ValueRevision {
         if (old == nullptr) {
             return respelled(fresh);
         }
+        if (value.type == fsm::ValueType::other && has_bare_exponent(*old)) {
+            if (auto typed = with_type_of(syntax_, *old, std::string(setting_text(value.bytes)))) {
+                return owner_.own(*std::move(typed));
+            }
+        }
         if (fresh.is_scalar()) {
             const bool is_same =
                 are_same_json(*old, fresh) && type_of(syntax_, *old) == type_of(syntax_, fresh);
@@ -69,6 +74,12 @@ class ValueRevision {
         }
         std::optional<DocumentNode> literal = literal_in(syntax_, untyped.text);
         return literal ? owner_.own(*std::move(literal)) : untyped;
+    }
+
+    // Only YAML 1.2 reads 1234e56 as a number. A file with that spelling may mean a commit's hash,
+    // which another spelling would destroy.
+    bool has_bare_exponent(const DocumentNode& node) {
+        return node.is_scalar() && respelled(node).text != node.text;
     }
 
     // A JSON list can have a number such as 1e3, which YAML 1.1 would read as a string.

@@ -98,6 +98,7 @@ def test_a_string_stays_one_wherever_it_is(cluster, directory, name):
              'z: false\ny: [1]\nx: # c\n  b: "1"\n  a: 2\n'),
             ("a.yaml", "z: 'true'\ny: '[]'\nx: '{}'\n", {"z": "false", "y": "[1]", "x": '{"a":2}'},
              "z: 'false'\ny: '[1]'\nx: '{\"a\":2}'\n"),
+            ("a.yaml", "z: 1234e56\ny: 0.5\n", {"z": "7654e32", "y": "1e-4"}, "z: 7654e32\ny: 1.0e-4\n"),
             ("a.json", '{"z": true, "y": 0.25}', {"z": "False", "y": "0.50"}, '{"z": false, "y": 0.50}')):
         text, output = folder.edit(file, before, changes, *more)
         assert text == after and "warning" not in output, (before, text, output)
