@@ -128,11 +128,13 @@ scenario("marks: an import compares the marks, and rejects a wrong one", async (
   const cases = [
     [{ type: "string" }, {}, "change"],
     [{ type: "created" }, { type: "other" }, "unchanged"],
+    [{ type: "created", value_type: "string", moved_from: "b" }, { type: "other" }, "change"],
     [{}, { lock: true }, "change"],
     [{ lock: true }, { lock: true }, "unchanged"],
   ];
   for (const [members, current, expected] of cases) equal(action(members, current), expected, JSON.stringify(members));
   equal(read({ lock: "yes" }).faults[0].text, '"lock" must be true or false', "the error");
+  equal(read({ type: "number" }).faults[0].text, '"type" must be "string" or "other"', "the error for a type");
 });
 
 scenario("marks: a restored version has its expiry and type, and is never a lock", async (browser) => {

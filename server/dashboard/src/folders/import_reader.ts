@@ -31,7 +31,8 @@ type Members = Record<string, unknown>;
 
 // From "index" on, they describe the value in the cluster that it came from.
 const known_members = new Set(
-  "name name_base64 value value_base64 lease lease_base64 expire ttl lock type index create_index version time by comment cursor prev_value".split(" "),
+  `name name_base64 value value_base64 lease lease_base64 expire ttl lock type value_type index create_index version time by comment
+   cursor prev_value moved_from moved_from_base64 moved_to moved_to_base64`.split(/\s+/),
 );
 
 class Mistake extends Error {}
@@ -85,10 +86,16 @@ function checkedTtl(given: unknown): string {
   throw new Mistake('"ttl" must be a duration of at most 100 years, such as "30s" or "1h30m"');
 }
 
-/** The lines of `cairn watch` have another kind of "type", such as "created". */
-function marksOf({ lock, type }: Members): ValueMarks {
+/** In a change or a message of a stream, "type" says what has happened. */
+const event_types = new Set<unknown>(["value", "created", "updated", "deleted"]);
+
+function marksOf(members: Members): ValueMarks {
+  const { lock } = members;
   if (typeof (lock ?? false) !== "boolean") throw new Mistake('"lock" must be true or false');
-  return { lock: lock === true, type: type === "string" || type === "other" ? type : undefined };
+  const key = event_types.has(members.type ?? "value") ? "value_type" : "type";
+  const type = members[key] ?? undefined;
+  if (type !== undefined && type !== "string" && type !== "other") throw new Mistake(`"${key}" must be "string" or "other"`);
+  return { lock: lock === true, type };
 }
 
 function entryOf(members: Members, keys: string[], line: number): Entry {
