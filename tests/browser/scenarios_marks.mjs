@@ -97,6 +97,16 @@ scenario("marks: a new value is a setting, and an edit keeps the mark", async (b
   await close();
 });
 
+scenario("marks: the switch of a lock keeps the mark, and offers no Undo", async (browser) => {
+  const { cairn, page, close } = await begin(browser);
+  await cairn.set("busy", "true", as_lock);
+  await row(page, "busy").getByRole("switch").click();
+  await toast(page).getByText("busy is now false.").waitFor();
+  equal((await cairn.get("busy")).lock, true, "the mark");
+  equal(await button(toast(page), "Undo").count(), 0, "offers to undo it");
+  await close();
+});
+
 scenario("marks: export and import keep locks, settings and types", async (browser) => {
   const { cairn, page, close } = await begin(browser, "#/values?prefix=a/");
   await cairn.set("a/job", "host", as_lock);

@@ -12,6 +12,7 @@ export interface SeenFlag {
   name: string;
   index: number;
   flag: Flag;
+  lock?: boolean;
 }
 
 /** Returns the new index. */
@@ -35,9 +36,9 @@ export async function reportingFailure(name: string, write: () => Promise<void>)
   }
 }
 
-/** Shows a message with Undo, or throws an error for problemText(). */
-export async function setFlag({ name, index, flag }: SeenFlag, setting: Flag["setting"], comment?: string): Promise<void> {
+/** Shows a message, with Undo unless the flag is a lock. Throws an error for problemText(). */
+export async function setFlag({ name, index, flag, lock }: SeenFlag, setting: Flag["setting"], comment?: string): Promise<void> {
   const { text, word } = withSetting(flag, setting);
   const written = await replaceText(name, index, text, comment);
-  tell(`${visibleName(name)} is now ${word}.`, [written]);
+  tell(`${visibleName(name)} is now ${word}.`, lock ? [] : [written]);
 }

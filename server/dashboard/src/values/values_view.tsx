@@ -64,7 +64,8 @@ function RowValue({ row, is_selected, may_change, onPercentage }: CellsProps) {
       </>
     );
   }
-  if (flag) return <FlagControl seen={{ name, index, flag }} disabled={!may_change} is_tab_stop={is_selected} onPercentage={onPercentage} />;
+  const seen = flag && { name, index, flag, lock: row.lock };
+  if (seen) return <FlagControl seen={seen} disabled={!may_change} is_tab_stop={is_selected} onPercentage={onPercentage} />;
   return row.is_binary ? <>{text}</> : <SecretText name={name} text={text} masked={masked} is_tab_stop={is_selected} />;
 }
 
