@@ -179,6 +179,19 @@ scenario("marks: a restored version has its expiry and type, and is never a lock
   await close();
 });
 
+scenario("marks: a version of an earlier name replaces no lease", async (browser) => {
+  const { cairn, page, close } = await begin(browser);
+  const { index } = await cairn.set("old", "1", { ttl: "1h" });
+  await cairn.set("old", "2");
+  await cairn.rename("old", "owner");
+  await cairn.set("tied", "1", { lease: "owner" });
+  await show(page, "owner", index);
+  await button(page, "Restore").click();
+  await panel(page).getByText("owner is the lease of other values.").waitFor();
+  equal((await cairn.get("owner")).value, "2", "the lease");
+  await close();
+});
+
 scenario("marks: typed text brings a deleted setting back with its expiry, but no lock", async (browser) => {
   const { cairn, page, close } = await begin(browser);
   const recreate = async (name, options) => {

@@ -6,6 +6,7 @@ import { expiryOf, type Expiry, type Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { serverNow } from "../connection/clock";
 import { cairn, currentNodes } from "../connection/connection";
+import { isUnlisted, readPage } from "../connection/lease_reads";
 import { namedVersions, type NamedVersion } from "./versions";
 
 export const was_lock_text = "This value was a lock. Only the program that holds a lock can create it.";
@@ -66,6 +67,13 @@ export async function leaseExists(lease: string): Promise<boolean> {
     if (hasStatus(error, 403)) return true;
     throw error;
   }
+}
+
+/** A restore would give a lease another expiry, and so end the values that are tied to it. */
+export async function refuseLease(name: string): Promise<void> {
+  if (isUnlisted(name)) return;
+  const { values } = await readPage({ prefix: name, only: "leases", limit: 1, keys_only: "true" });
+  if (values[0]?.name === name) throw new Error(`Nothing was restored: ${visibleName(name)} is the lease of other values.`);
 }
 
 /** For a version of an earlier name, which no revert can reach. Null: its expiry is no longer known. */

@@ -14,7 +14,7 @@ import { session } from "../connection/session";
 import { asSetting, expiryOptions, no_input, type ExpiryInput } from "./expiry";
 import type { AskedExpiry } from "./expiry_question";
 import { applyRevert, endingOptions, leaseExists, planPut, planRevert, readLastVersion, readPast } from "./revival";
-import { was_lock_text, type Revert } from "./revival";
+import { refuseLease, was_lock_text, type Revert } from "./revival";
 import type { NamedVersion } from "./versions";
 import { Store } from "../base/store";
 import { bytesOfDraft, draftOf, empty_draft, sameBytes, textDraft, type Draft } from "./value_text";
@@ -273,6 +273,7 @@ export class ValueEdit {
     const planned = await (version.name === this.state.get().name ? planRevert(version, current) : planPut(version));
     if (planned === "changed") return this.readTheirs("save").then(() => null);
     if (planned && "request" in planned) return planned;
+    if (current) await refuseLease(current.name);
     const ending = planned ?? (current ? { keepExpiry: true } : await this.askExpiry(version.lease ? version : null));
     return ending && { ...ending, type: version.type, ...conditionOf(current) };
   }
