@@ -336,9 +336,12 @@ export class ValueEdit {
     const before = clash ? clash.theirs : basis;
     const comment = sentComment(typed);
     const is_revert = "request" in how;
-    const index = is_revert ? await applyRevert(how, comment) : (await cairn.set(name, value, { ...asSetting(how), comment })).index;
-    const lock = !is_revert && !how.create && before?.lock;
-    tell(is_revert ? "Version restored." : how.create ? "Value created." : "Value changed.", lock ? [] : [index]);
+    const was_lock = !is_revert && !how.create && before?.lock;
+    // Nobody holds a lock that a person has made permanent, but plans would skip it for good.
+    const lock = was_lock && Boolean(how.keepExpiry || how.ttl || how.lease);
+    const mark = was_lock && !lock ? { lock: false } : {};
+    const index = is_revert ? await applyRevert(how, comment) : (await cairn.set(name, value, { ...asSetting(how), ...mark, comment })).index;
+    tell(is_revert ? "Version restored." : how.create ? "Value created." : "Value changed.", was_lock ? [] : [index]);
     // The stream brings the new deadline.
     const expiry = is_revert ? how.expiry : how.keepExpiry ? (before ?? {}) : { lease: how.lease };
     const saved = { name, value, index, lock, ...expiryOf(expiry) };
