@@ -95,7 +95,7 @@ scenario("marks: a new value is a setting, and an edit keeps the mark", async (b
   }
   equal(await button(toast(page), "Undo").count(), 0, "offers to undo the edit of a lock");
   await field(page).fill("permanent");
-  await page.getByRole("checkbox", { name: /permanent|expiry/i }).check();
+  await page.getByRole("checkbox", { name: /Never expires/ }).check();
   await button(page, "Save").click();
   equal((await written(cairn, "job", "permanent")).lock, undefined, "the mark of a lock that was made permanent");
   await close();
