@@ -342,8 +342,9 @@ bool needs_room(std::string_view command) {
     }
     if (parsed.has_transaction()) {
         return std::ranges::any_of(
-            parsed.transaction().transaction().operations(),
-            [](const auto& operation) { return operation.has_put() || operation.has_move(); });
+            parsed.transaction().transaction().operations(), [](const auto& operation) {
+                return operation.has_put() || operation.has_move() || operation.has_add();
+            });
     }
     const auto input = parsed.value().input().input_case();
     return !parsed.has_clock() && !parsed.has_version() && !parsed.has_forget() &&

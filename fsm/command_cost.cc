@@ -40,7 +40,10 @@ std::string_view name_in(std::string_view operation, int bytes_number) {
     return first.number == 1 ? first.bytes : find_field(operation, bytes_number).bytes;
 }
 
+// Also for an add.
 std::string_view name_in_put(std::string_view put) {
+    static_assert(int{Operation::Put::kNameBytesFieldNumber} ==
+                  Operation::Add::kNameBytesFieldNumber);
     return name_in(put, Operation::Put::kNameBytesFieldNumber);
 }
 
@@ -59,7 +62,8 @@ std::size_t count_written(std::string_view transaction) {
     std::size_t count = 0;
     for_each_operation(transaction, [&count](const Field& operation) {
         if (operation.number == Operation::kPutFieldNumber ||
-            operation.number == Operation::kMoveFieldNumber) {
+            operation.number == Operation::kMoveFieldNumber ||
+            operation.number == Operation::kAddFieldNumber) {
             ++count;
         }
     });

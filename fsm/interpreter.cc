@@ -154,7 +154,7 @@ Output StateMachine::Interpreter::run(const server::v1::Command& command, bool i
             auto write = decode_transaction(command.transaction(), machine_.version_);
             invalid.kind = Output::Kind::transaction;
             if (write) {
-                take_moved_values(machine_, *write);
+                work_out_contents(machine_, *write);
             }
             return write ? run(*write) : invalid;
         }

@@ -11,7 +11,7 @@ namespace {
 
 using OperationMessage = server::v1::TransactionOperation;
 
-static_assert(static_cast<int>(Write::Rejection::Reason::is_lease) ==
+static_assert(static_cast<int>(Write::Rejection::Reason::out_of_range) ==
               server::v1::TransactionFailure::Reason_MAX);
 
 Write::Operation decode_put(const OperationMessage::Put& put) {
@@ -37,6 +37,17 @@ Write::Operation decode_move(const OperationMessage::Move& move) {
                                                : Write::Condition::exactly(0),
             .takes_value = true,
             .move = {.from = any_from(move)}};
+}
+
+Write::Operation decode_add(const OperationMessage::Add& add) {
+    return {.action = Write::Action::put,
+            .name = any_name(add),
+            .condition = add.has_prev_index() ? Write::Condition::existing(add.prev_index())
+                                              : Write::Condition(),
+            .ttl_ns = ttl_ns_of(add.ttl()).value_or(0),
+            .adds = true,
+            .addition = {add.by(), add.has_min() ? add.min() : INT64_MIN,
+                         add.has_max() ? add.max() : INT64_MAX}};
 }
 
 // Returns 0 unless the time is after 1970 and fits.
@@ -70,6 +81,8 @@ Write::Operation decode_operation(const OperationMessage& message) {
             return {Write::Action::remove_prefix, any_prefix(message.delete_prefix())};
         case OperationMessage::kMove:
             return decode_move(message.move());
+        case OperationMessage::kAdd:
+            return decode_add(message.add());
         case OperationMessage::OPERATION_NOT_SET:
             break;
     }
@@ -129,13 +142,15 @@ void link_operations(std::span<Write::Operation> operations) {
 bool has_name_bytes(const OperationMessage& message) {
     return !message.put().name_bytes().empty() || !message.delete_().name_bytes().empty() ||
            !message.check().name_bytes().empty() || !message.get().name_bytes().empty() ||
-           !message.touch().name_bytes().empty() || !message.delete_prefix().prefix_bytes().empty();
+           !message.touch().name_bytes().empty() ||
+           !message.delete_prefix().prefix_bytes().empty() || !message.add().name_bytes().empty();
 }
 
 bool has_name_string(const OperationMessage& message) {
     return !message.put().name().empty() || !message.delete_().name().empty() ||
            !message.check().name().empty() || !message.get().name().empty() ||
-           !message.touch().name().empty() || !message.delete_prefix().prefix().empty();
+           !message.touch().name().empty() || !message.delete_prefix().prefix().empty() ||
+           !message.add().name().empty();
 }
 
 Version version_of_operation(const OperationMessage& message) {
@@ -215,7 +230,7 @@ std::string operation_fault(const OperationMessage& operation, std::string_view 
         return is_storable_name(name) ? "" : "the prefix must have 1 to 4096 bytes";
     }
     if (operation.operation_case() == OperationMessage::OPERATION_NOT_SET) {
-        return "it must be put, delete, move, check or get";
+        return "it must be put, delete, move, add, check or get";
     }
     if (operation.has_move()) {
         return move_fault(operation.move());
@@ -223,8 +238,13 @@ std::string operation_fault(const OperationMessage& operation, std::string_view 
     if (!is_storable_name(name)) {
         return "the name must have 1 to 4096 bytes";
     }
-    if (operation.has_touch() && !ttl_ns_of(operation.touch().ttl())) {
+    const OperationMessage::Add& add = operation.add();
+    if ((operation.has_touch() && !ttl_ns_of(operation.touch().ttl())) ||
+        (add.has_ttl() && !ttl_ns_of(add.ttl()))) {
         return "the ttl must be positive and at most 100 years";
+    }
+    if (add.has_min() && add.has_max() && add.min() > add.max()) {
+        return "\"min\" is larger than \"max\"";
     }
     return operation.has_put() ? put_fault(operation.put()) : std::string();
 }
@@ -259,6 +279,11 @@ void encode_result(const Write::Operation& operation, const Write::Result& resul
             }
             break;
         case Write::Action::put:
+            if (operation.adds) {
+                message.mutable_add()->set_value(operation.sum);
+                message.mutable_add()->set_index(machine.applied_index());
+                break;
+            }
             message.mutable_put()->set_index(machine.applied_index());
             message.mutable_put()->set_created(!found);
             if (found && operation.copies_previous) {
@@ -275,6 +300,35 @@ void encode_result(const Write::Operation& operation, const Write::Result& resul
             message.mutable_delete_()->set_deleted(found ? 1 : result.deleted);
             break;
     }
+}
+
+// Without a source, the removal fails.
+void take_moved_value(const StateMachine& machine, Write::Operation& put, Write& write) {
+    std::optional<Value> source = machine.get(put.move.from);
+    if (!source) {
+        return;
+    }
+    put.marks = {source->is_lock(), source->marks.type()};
+    put.ttl_ns = source->deadline_ns == 0 ? 0 : source->deadline_ns - machine.time_ns();
+    put.shared_value = std::move(source->bytes);
+    put.value = *put.shared_value;
+    put.lease = write.moved_leases.emplace_back(std::move(source->lease)).or_empty();
+}
+
+void take_sum(const StateMachine& machine, Write::Operation& add) {
+    const std::optional<Value> found = machine.get(add.name);
+    const std::optional<std::int64_t> count = found ? parse_counter(*found->bytes) : 0;
+    if (!count) {
+        add.failure = Write::Reason::not_a_counter;
+    } else if (__builtin_add_overflow(*count, add.addition.by, &add.sum)) {
+        add.failure = Write::Reason::counter_overflow;
+    } else if (add.sum < add.addition.min || add.sum > add.addition.max) {
+        add.failure = Write::Reason::out_of_range;
+    }
+    add.keeps_expiry = found.has_value();
+    add.marks.is_lock = found ? std::nullopt : std::optional(false);
+    add.shared_value = Bytes(std::to_string(add.sum));
+    add.value = *add.shared_value;
 }
 
 }  // namespace
@@ -310,7 +364,8 @@ std::string transaction_fault(const server::v1::Transaction& transaction, int op
 }
 
 Version version_needed(const server::v1::Transaction& transaction) {
-    if (has_moves(transaction)) {
+    if (has_computed_puts(transaction)) {
+        static_assert(moves_version == counters_version);
         return moves_version;
     }
     if (transaction.operations_size() > small_transaction_operations_max ||
@@ -325,8 +380,9 @@ Version version_needed(const server::v1::Transaction& transaction) {
     return version;
 }
 
-bool has_moves(const server::v1::Transaction& transaction) {
-    return std::ranges::any_of(transaction.operations(), &OperationMessage::has_move);
+bool has_computed_puts(const server::v1::Transaction& transaction) {
+    return std::ranges::any_of(transaction.operations(),
+                               [](const auto& each) { return each.has_move() || each.has_add(); });
 }
 
 bool only_reads(const server::v1::Transaction& transaction) {
@@ -353,22 +409,17 @@ std::optional<Write> decode_transaction(const server::v1::TransactionCommand& co
     return write;
 }
 
-void take_moved_values(const StateMachine& machine, Write& write) {
+void work_out_contents(const StateMachine& machine, Write& write) {
     std::size_t moved_bytes = 0;
     std::size_t largest_bytes = 0;
-    for (Write::Operation& put : write.operations) {
-        // Without a source, the removal fails.
-        std::optional<Value> source = put.takes_value ? machine.get(put.move.from) : std::nullopt;
-        if (!source) {
-            continue;
+    for (Write::Operation& operation : write.operations) {
+        if (operation.takes_value) {
+            take_moved_value(machine, operation, write);
+            moved_bytes += operation.value.size();
+            largest_bytes = std::max(largest_bytes, operation.value.size());
+        } else if (operation.adds) {
+            take_sum(machine, operation);
         }
-        put.marks = {source->is_lock(), source->marks.type()};
-        put.ttl_ns = source->deadline_ns == 0 ? 0 : source->deadline_ns - machine.time_ns();
-        put.shared_value = std::move(source->bytes);
-        put.value = *put.shared_value;
-        put.lease = write.moved_leases.emplace_back(std::move(source->lease)).or_empty();
-        moved_bytes += put.value.size();
-        largest_bytes = std::max(largest_bytes, put.value.size());
     }
     // The history gets these bytes, although the command is small.
     write.breaks_limits = moved_bytes > std::max(largest_bytes, returned_bytes_max);

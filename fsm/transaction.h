@@ -90,8 +90,8 @@ std::string transaction_fault(const server::v1::Transaction& transaction,
 // The first cluster version that has all it uses.
 Version version_needed(const server::v1::Transaction& transaction);
 
-// Whether it has a move operation. A put with `moved_from` is none.
-bool has_moves(const server::v1::Transaction& transaction);
+// Whether it has a move or an add. A put with `moved_from` is neither.
+bool has_computed_puts(const server::v1::Transaction& transaction);
 
 // Whether it has only gets and checks: see read_transaction().
 bool only_reads(const server::v1::Transaction& transaction);
@@ -104,8 +104,9 @@ std::vector<NameUse> uses_of(const server::v1::Transaction& transaction,
 std::optional<Write> decode_transaction(const server::v1::TransactionCommand& command,
                                         Version version);
 
-// Gives the puts of moves the present values of their sources. Call it right before the write runs.
-void take_moved_values(const StateMachine& machine, Write& write);
+// Gives moves and adds the contents that they have in this state. Call it right before the write
+// runs.
+void work_out_contents(const StateMachine& machine, Write& write);
 
 // Output::value has the bytes of a TransactionOutput. Status::conflict: an operation failed.
 Output transaction_output(const Write& write, const Write::Outcome& outcome,

@@ -62,7 +62,8 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  23  the catalog records the certificate names that were bound to a token (catalog.h)
 //  24  binding a certificate name fails if a user owns it; administrators reserve and release names
 //  25  transactions of 10,000 operations, which can omit previous values; comments (attribution.h)
-//  26  values record whether they are locks, and their type (marks.h); moves (attribution.h)
+//  26  values record whether they are locks, and their type (marks.h); moves (attribution.h);
+//      counters (counter.h)
 using Version = std::uint32_t;
 constexpr Version latest_version = 26;
 constexpr Version tokens_version = 4;
@@ -95,6 +96,7 @@ constexpr Version large_transactions_version = 25;
 constexpr Version comments_version = 25;
 constexpr Version marks_version = 26;
 constexpr Version moves_version = 26;
+constexpr Version counters_version = 26;
 // Nodes can replay all versions, but serve only from this one on. They raise older data to it at
 // once, and refuse peers that support less.
 constexpr Version oldest_served_version = 25;

@@ -171,12 +171,14 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
         check_kept_lease(operation);
     }
     if (operation.action == Action::put && operation.condition == Write::Condition() &&
-        machine_.leases_.ties().empty()) {
+        !operation.failure && machine_.leases_.ties().empty()) {
         return;  // nothing below can fail, so the name needn't be looked up
     }
     const Index current = index_of(operation.name);
     if (!operation.condition.holds(current)) {
         fail(operation, operation.name, Reason::condition);
+    } else if (operation.failure) {
+        fail(operation, operation.name, *operation.failure);
     } else if (operation.spares_lease &&
                (machine_.leases_.ties().contains(operation.name) ||
                 (operation.action == Action::remove && new_ties_.contains(operation.name)))) {

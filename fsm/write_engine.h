@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "fsm/command.h"
+#include "fsm/counter.h"
 #include "fsm/state_machine.h"
 #include "fsm/values/name_range.h"
 
@@ -39,6 +40,19 @@ struct Write {
         }
         bool holds(Index index) const { return min <= index && index <= max; }
         friend bool operator==(const Condition&, const Condition&) = default;
+    };
+
+    // Why an operation fails. The numbers are those of TransactionFailure::Reason.
+    enum class Reason : std::uint8_t {
+        condition,
+        no_lease,
+        lease_full,
+        lease_tied,
+        too_many,
+        is_lease,
+        not_a_counter,
+        counter_overflow,
+        out_of_range
     };
 
     enum class Action : std::uint8_t {
@@ -70,6 +84,11 @@ struct Write {
         bool takes_value = false;
         std::int64_t expire_ns = 0;  // UTC; unless it is 0, it replaces ttl_ns
         Move move = {};
+        // An add is a put with this. It has a sum or a failure once it has got its content.
+        bool adds = false;
+        std::optional<Reason> failure = {};
+        Addition addition = {};
+        std::int64_t sum = 0;
 
         bool writes() const { return action != Action::check && action != Action::get; }
         // Not for remove_prefix, which is alone in its write.
@@ -89,15 +108,7 @@ struct Write {
     };
 
     struct Rejection {
-        // The numbers are those of TransactionFailure::Reason.
-        enum class Reason : std::uint8_t {
-            condition,
-            no_lease,
-            lease_full,
-            lease_tied,
-            too_many,
-            is_lease
-        };
+        using Reason = Write::Reason;
         std::size_t operation = 0;
         std::string_view name;  // of the operation or of a lease
         Index current_index = 0;

@@ -172,6 +172,7 @@ service_sources = files(
   'service/catch_up.cc',
   'service/client_report.cc',
   'service/cluster_calls.cc',
+  'service/counter_calls.cc',
   'service/etcd_calls.cc',
   'service/gateway_port.cc',
   'service/history_calls.cc',

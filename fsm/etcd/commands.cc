@@ -25,6 +25,9 @@ Refusal refusal_for(Write::Rejection::Reason reason) {
         case Reason::no_lease:  // an earlier operation deletes the lease that a put keeps
         case Reason::condition:
         case Reason::is_lease:
+        case Reason::not_a_counter:
+        case Reason::counter_overflow:
+        case Reason::out_of_range:
             break;
     }
     return Refusal::key_not_found;

@@ -19,18 +19,6 @@ Claim read_claim(std::string_view name, bool is_prefix) {
     return {.uses = {use_of(fsm::Access::read, name, is_prefix)}, .name = std::string(name)};
 }
 
-Claim write_claim(std::string_view name, const Guard& guard, bool is_prefix = false) {
-    return {.is_change = true,
-            .uses = {use_of(fsm::Access::write, name, is_prefix)},
-            .name = std::string(name),
-            .comment = guard.comment};
-}
-
-void set_ttl(std::int64_t ttl_ns, google::protobuf::Duration& message) {
-    message.set_seconds(ttl_ns / ns_per_s);
-    message.set_nanos(static_cast<std::int32_t>(ttl_ns % ns_per_s));
-}
-
 // The AtomicValue protocol has neither leases nor keep_expiry.
 bool needs_transaction(const Put& put) {
     return !put.lease.empty() || put.keep_expiry;
@@ -66,6 +54,8 @@ AuditedOperation audited(const v1::TransactionOperation& operation) {
             return {"touch", name};
         case v1::TransactionOperation::kDeletePrefix:
             return {"delete_prefix", name};
+        case v1::TransactionOperation::kAdd:
+            return {"add", name};
         case v1::TransactionOperation::kMove:
             return {"move", name};
         case v1::TransactionOperation::OPERATION_NOT_SET:
@@ -77,7 +67,7 @@ AuditedOperation audited(const v1::TransactionOperation& operation) {
 std::vector<std::string_view> put_names(const v1::Transaction& transaction) {
     std::vector<std::string_view> names;
     for (const v1::TransactionOperation& operation : transaction.operations()) {
-        if (operation.has_put() || operation.has_move()) {
+        if (operation.has_put() || operation.has_move() || operation.has_add()) {
             names.push_back(fsm::operation_name(operation));
         }
     }

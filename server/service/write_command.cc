@@ -4,6 +4,7 @@
 #include <string>
 
 #include "fsm/transaction.h"
+#include "server/base/duration.h"
 
 namespace cairn::server {
 namespace {
@@ -43,6 +44,15 @@ Problem operation_problem(const TransactionFailure& failure, const WriteSubject&
                 "With " + name + ", the request deletes more than " +
                     std::to_string(fsm::deleted_together_max) +
                     " values, including those that end with their lease; delete fewer at once."};
+        case TransactionFailure::NOT_A_COUNTER:
+            return {
+                Reason::not_a_counter,
+                "The value " + name +
+                    " isn't a whole number of 64 bits in decimal, without spaces or a line break."};
+        case TransactionFailure::COUNTER_OVERFLOW:
+            return {Reason::counter_overflow, "The sum for " + name + " doesn't fit into 64 bits."};
+        case TransactionFailure::OUT_OF_RANGE:
+            return {Reason::out_of_range, "The sum for " + name + " would be beyond its limit."};
         case TransactionFailure::IS_LEASE:
             return {Reason::condition_failed,
                     "Other values are tied to the lease " + name + ", and would end with it."};
@@ -66,6 +76,7 @@ int rank_of(const TransactionFailure& failure) {
             return 2;
         case TransactionFailure::CONDITION:
         case TransactionFailure::NO_LEASE:
+        case TransactionFailure::OUT_OF_RANGE:
             return 0;
         default:
             return 1;
@@ -88,6 +99,11 @@ Problem transaction_problem(const v1::TransactionOutput& output, const WriteSubj
 }
 
 }  // namespace
+
+void set_ttl(std::int64_t ttl_ns, google::protobuf::Duration& message) {
+    message.set_seconds(ttl_ns / ns_per_s);
+    message.set_nanos(static_cast<std::int32_t>(ttl_ns % ns_per_s));
+}
 
 std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& terms) {
     if (value_bytes <= terms.max_value_bytes) {
@@ -155,7 +171,7 @@ Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guar
     });
     if (write) {
         write->only_reads = fsm::only_reads(transaction);
-        if (fsm::has_moves(transaction)) {
+        if (fsm::has_computed_puts(transaction)) {
             write->needed_version = fsm::moves_version;
         }
     }

@@ -14,6 +14,15 @@
 
 namespace cairn::server {
 
+inline Claim write_claim(std::string_view name, const Guard& guard, bool is_prefix = false) {
+    return {.is_change = true,
+            .uses = {use_of(fsm::Access::write, name, is_prefix)},
+            .name = std::string(name),
+            .comment = guard.comment};
+}
+
+void set_ttl(std::int64_t ttl_ns, google::protobuf::Duration& message);
+
 std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& terms);
 
 // Identifies what a write does, so that a key can't be used for two different ones. Kept in the

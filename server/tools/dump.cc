@@ -268,6 +268,10 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
         for (const auto& operation : command.transaction().transaction().operations()) {
             if (operation.has_put()) {
                 json["puts"].push_back(describe_put(operation.put(), with_values));
+            } else if (operation.has_add()) {
+                Json& add = json["adds"].emplace_back(Json::object());
+                describe_text("name", fsm::any_name(operation.add()), add);
+                describe_value(std::to_string(operation.add().by()), with_values, add);
             } else if (operation.has_move()) {
                 Json& move = json["moves"].emplace_back(Json::object());
                 describe_text("from", fsm::any_from(operation.move()), move);

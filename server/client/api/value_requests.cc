@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/counter.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/moment.h"
@@ -140,6 +141,20 @@ HttpQuestion PutValue::http() const {
 HttpQuestion RenewValue::http() const {
     return as_write(json_request("PATCH", name_target("/v1/values/", name), {{"ttl", ttl}}),
                     std::to_string(index), "", "");
+}
+
+HttpQuestion AddToValue::http() const {
+    Json body;
+    for (const auto& [key, text] : {std::pair("add", &by), {"min", &min}, {"max", &max}}) {
+        if (const std::optional<std::int64_t> number = fsm::parse_counter(*text)) {
+            body[key] = *number;
+        }
+    }
+    if (!ttl.empty()) {
+        body["ttl"] = ttl;
+    }
+    return as_write(json_request("PATCH", name_target("/v1/values/", name), body), "",
+                    idempotency_key, comment);
 }
 
 HttpQuestion DeleteValue::http() const {

@@ -100,6 +100,21 @@ struct RenewValue {
     server::HttpQuestion http() const;
 };
 
+// The numbers are in decimal. An empty limit is none.
+struct AddToValue {
+    using Result = FoundValue;
+    static constexpr Repeat repeat = Repeat::keyed;
+    std::string name;
+    std::string by = "1";
+    std::string min = {};
+    std::string max = {};
+    std::string ttl = {};
+    std::string idempotency_key = {};
+    std::string comment = {};
+
+    server::HttpQuestion http() const;
+};
+
 struct DeleteValue {
     using Result = WrittenValue;
     static constexpr Repeat repeat = Repeat::keyed;

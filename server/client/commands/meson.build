@@ -4,6 +4,7 @@ command_files = [
   'list',
   'usage',
   'set',
+  'add',
   'delete',
   'copy',
   'txn',

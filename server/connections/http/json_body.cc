@@ -225,6 +225,15 @@ bool parse_plain_body(std::string_view body, std::string& value) {
     return fsm::is_valid_utf8(text);
 }
 
+// The same for {"add":1}.
+std::optional<std::int64_t> parse_plain_add(std::string_view body) {
+    if (!take(body, "{") || !take(body, "\"add\"") || !take(body, ":") || !body.ends_with('}') ||
+        body.starts_with('0') || body.starts_with("-0")) {
+        return std::nullopt;
+    }
+    return fsm::parse_counter(body.substr(0, body.size() - 1));
+}
+
 std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& member, Put& body) {
     if (name == "comment") {
         return invalid("\"comment\" belongs beside \"operations\", for the whole transaction.",
@@ -407,18 +416,60 @@ std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
     return std::nullopt;
 }
 
-Result<std::int64_t> parse_touch_body(std::string_view body, std::string& comment) {
+Result<Patch> parse_patch_body(std::string_view body) {
+    if (const std::optional<std::int64_t> by = parse_plain_add(body)) {
+        return Patch(Add{.addition = {*by}});
+    }
     auto [json, fault, id] = parse_json_body(body);
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }
-    if (auto problem = take_comment(json, comment)) {
+    Guard guard;
+    if (auto problem = take_comment(json, guard.comment)) {
         return std::move(*problem);
     }
-    if (!json.is_object() || json.size() != 1 || !json.contains("ttl")) {
-        return invalid("The body must be {\"ttl\":\"30s\"}.");
+    if (json.contains("add")) {
+        Add add{.guard = std::move(guard)};
+        const std::optional<Problem> problem = parse_add_members(json, "add", add);
+        return problem ? Result<Patch>(*problem) : Patch(std::move(add));
     }
-    return parse_ttl_member(json["ttl"]);
+    if (!json.is_object() || json.size() != 1 || !json.contains("ttl")) {
+        return invalid(R"(The body must be {"ttl":"30s"} or {"add":1}.)");
+    }
+    const Result<std::int64_t> ttl_ns = parse_ttl_member(json["ttl"]);
+    return ttl_ns ? Result<Patch>(Touch{.ttl_ns = *ttl_ns, .guard = std::move(guard)})
+                  : ttl_ns.error();
+}
+
+std::optional<Problem> parse_add_members(nlohmann::json& object, const std::string& number_key,
+                                         Add& result) {
+    erase_nulls(object, {"ttl"});
+    if (!object.contains(number_key)) {
+        return invalid("The number to add is missing; send it as \"" + number_key + "\".");
+    }
+    for (const auto& [name, member] : object.items()) {
+        if (auto problem = check_member(name, {number_key, "min", "max", "ttl", "prev_index"})) {
+            return problem;
+        }
+        if (name == "ttl" || name == "prev_index") {
+            Put put;
+            if (auto problem = take_put_member(name, member, put)) {
+                return problem;
+            }
+            result.ttl_ns = put.ttl_ns ? put.ttl_ns : result.ttl_ns;
+            result.prev_index = put.prev_index ? put.prev_index : result.prev_index;
+            continue;
+        }
+        // JavaScript needs a string for a number beyond 53 bits.
+        const std::optional<std::int64_t> number =
+            fsm::parse_counter(member.is_string() ? member.get<std::string>() : member.dump());
+        if (!number) {
+            return invalid('"' + name + "\" must be a whole number of 64 bits.");
+        }
+        fsm::Addition& addition = result.addition;
+        (name == "min" ? addition.min : name == "max" ? addition.max : addition.by) = *number;
+    }
+    return std::nullopt;
 }
 
 Result<std::int64_t> parse_ttl_member(const nlohmann::json& ttl) {

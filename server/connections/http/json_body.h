@@ -9,9 +9,11 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <variant>
 
 #include <nlohmann/json.hpp>
 
+#include "server/service/counter_calls.h"
 #include "server/service/value_calls.h"
 
 namespace cairn::server {
@@ -63,8 +65,15 @@ std::optional<Problem> take_comment(nlohmann::json& object, std::string& comment
 std::optional<Problem> parse_put_body(std::string_view body, Put& result);
 std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result);
 
-// These return nanoseconds: of the body {"ttl", "comment"?}, and of such a member.
-Result<std::int64_t> parse_touch_body(std::string_view body, std::string& comment);
+// Parses {"ttl"} or {"add", "min"?, "max"?, "ttl"?, "prev_index"?}, each with "comment"?. It sets
+// no name.
+using Patch = std::variant<Touch, Add>;
+Result<Patch> parse_patch_body(std::string_view body);
+// `number_key` is the member that has the number to add.
+std::optional<Problem> parse_add_members(nlohmann::json& object, const std::string& number_key,
+                                         Add& result);
+
+// Returns nanoseconds.
 Result<std::int64_t> parse_ttl_member(const nlohmann::json& ttl);
 
 std::string ttl_error(std::string_view text);

@@ -68,7 +68,7 @@ MaybeProblem take_move(nlohmann::json& content, Message::Move& message) {
 
 // One operation, such as {"check":{"name":"c","index":7}}.
 MaybeProblem take_operation(nlohmann::json& json, Message& message) {
-    const auto kinds = {"put", "delete", "move", "check", "get"};
+    const auto kinds = {"put", "delete", "move", "add", "check", "get"};
     erase_nulls(json, kinds);
     if (!json.is_object() || json.size() != 1) {
         return invalid(fmt::format("must be an object with one member: {} or {}",
@@ -91,6 +91,14 @@ MaybeProblem take_operation(nlohmann::json& json, Message& message) {
     }
     if (kind == "put") {
         return take_put(content, *name, *message.mutable_put());
+    }
+    if (kind == "add") {
+        Add add{*name};
+        if (MaybeProblem error = parse_add_members(content, "by", add)) {
+            return invalid("add: " + error->detail, error->reason);
+        }
+        encode_add(add, *message.mutable_add());
+        return std::nullopt;
     }
     if (kind == "delete") {
         fsm::set_any_name(*name, *message.mutable_delete_());
@@ -140,6 +148,9 @@ void append_result(const v1::TransactionResult& result, std::string& out) {
             append_bare_value_json(
                 value_of(result.put().prev_value(), fsm::any_prev_lease(result.put())), out);
         }
+    } else if (result.has_add()) {
+        out +=
+            fmt::format(R"("value":"{}","index":{})", result.add().value(), result.add().index());
     } else if (result.has_delete_()) {
         out += result.delete_().deleted() > 0 ? "\"deleted\":true" : "\"deleted\":false";
     } else if (result.has_get() && !result.get().has_value()) {

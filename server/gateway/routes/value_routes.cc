@@ -7,6 +7,7 @@
 #include "fsm/history/write_times.h"
 #include "server/base/append.h"
 #include "server/base/duration.h"
+#include "server/base/json_text.h"
 #include "server/base/percent.h"
 #include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
@@ -205,17 +206,57 @@ HttpResponse written_response(const ApiRequest& request, const Written& written)
     return response;
 }
 
-Result<Touch> parse_touch(const ApiRequest& request) {
-    Guard guard = guard_of(request);
-    guard.comment.clear();
-    const Result<std::int64_t> ttl_ns = parse_touch_body(request.http.body, guard.comment);
-    if (!ttl_ns) {
-        return ttl_ns.error();
+Result<Patch> parse_patch(const ApiRequest& request) {
+    Result<Patch> patch = parse_patch_body(request.http.body);
+    if (!patch) {
+        return patch;
     }
-    if (auto problem = add_query_comment(request, guard)) {
+    const bool is_conditional = request.if_match.kind != Precondition::Kind::absent;
+    Add* const add = std::get_if<Add>(&*patch);
+    if (add != nullptr && add->prev_index && is_conditional) {
+        return invalid("Use only one of If-Match and \"prev_index\".");
+    }
+    const auto complete = [&](auto& call) {
+        call.name = request.name;
+        call.guard.idempotency_key = request.idempotency_key;
+        call.guard.is_conditional = is_conditional;
+        if (is_conditional) {
+            call.prev_index = request.if_match.required_index();
+        }
+        return add_query_comment(request, call.guard);
+    };
+    if (std::optional<Problem> problem = std::visit(complete, *patch)) {
         return std::move(*problem);
     }
-    return Touch{request.name, *ttl_ns, request.if_match.required_index(), std::move(guard)};
+    return patch;
+}
+
+HttpResponse added_response(const ApiRequest& request, const Added& added) {
+    HttpResponse response;
+    response.set_entity_tag(added.index);
+    response.body.reserve(request.name.size() + (2 * usual_members_bytes));
+    response.body += '{';
+    append_bytes_member("name", request.name, response.body);
+    append_all(response.body, R"(,"value":")", std::to_string(added.sum), R"(","index":)",
+               added.index, "}");
+    return response;
+}
+
+Awaitable<HttpResponse> patch_value(ApiRequest& request) {
+    Result<Patch> patch = request.has_large_body() ? Problem() : parse_patch(request);
+    if (request.has_large_body()) {
+        patch = co_await request.parse(parse_patch);
+    }
+    if (!patch) {
+        co_return patch.error();
+    }
+    if (Add* const add = std::get_if<Add>(&*patch)) {
+        const Result<Added> added = co_await request.service.call(request.context, std::move(*add));
+        co_return added ? added_response(request, *added) : HttpResponse(added.error());
+    }
+    const Result<Written> written =
+        co_await request.service.call(request.context, std::move(std::get<Touch>(*patch)));
+    co_return written ? written_response(request, *written) : HttpResponse(written.error());
 }
 
 // ---- DELETE
@@ -429,8 +470,7 @@ std::span<const Route> value_routes() {
         {"/v1/values/{name}", "PUT", put | Input::ttl, serve_call<parse_put, written_response>},
         {"/v1/values/{name}", "DELETE", write | Input::if_match,
          serve_call<parse_delete, deleted_response>},
-        {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::json_body,
-         serve_call<parse_touch, written_response>},
+        {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::json_body, patch_value},
         {"/v1/values/{name}", "POST", write | Input::body, post_input},
         {"/v1/raw/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
         {"/v1/raw/{name}", "PUT", put | Input::ttl | Input::keep_expiry | Input::marks,
