@@ -13,7 +13,7 @@ Status StateMachine::Quota::check(const Token* sender) const {
             }
         }
     }
-    const std::uint64_t bytes_max = machine_.is_cluster_full_ ? 0 : machine_.limits_.data_bytes_max;
+    const std::uint64_t bytes_max = is_cluster_full_ ? 0 : machine_.limits_.data_bytes_max;
     return fits({}, bytes_max) ? Status::ok : Status::store_full;
 }
 
@@ -39,7 +39,7 @@ std::string_view StateMachine::Quota::lease_after(const Write::Operation& put) c
 
 std::uint64_t StateMachine::Quota::bytes_after(const Write::Operation& put) const {
     return value_overhead_bytes + put.name.size() + put.value.size() + lease_after(put).size() +
-           machine_.attribution_.detail_bytes() + put.move.counted_bytes();
+           comment_bytes_ + put.move.counted_bytes();
 }
 
 std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {

@@ -15,8 +15,13 @@ namespace cairn::fsm {
 
 class StateMachine::Quota {
  public:
-    // The conditions of `write` hold.
-    Quota(const StateMachine& machine, const Write& write) : machine_(machine), write_(write) {}
+    // The values whose expiry `write` keeps must exist.
+    Quota(const StateMachine& machine, const Write& write, std::size_t comment_bytes,
+          bool is_cluster_full)
+        : machine_(machine),
+          write_(write),
+          comment_bytes_(comment_bytes),
+          is_cluster_full_(is_cluster_full) {}
 
     // Status::ok, store_full or grant_full. `sender` is null in a cluster without tokens.
     Status check(const Token* sender) const;
@@ -30,6 +35,8 @@ class StateMachine::Quota {
 
     const StateMachine& machine_;
     const Write& write_;
+    const std::size_t comment_bytes_;
+    const bool is_cluster_full_;
 };
 
 }  // namespace cairn::fsm

@@ -5,6 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "fsm/quota.h"
+
 namespace cairn::fsm {
 
 namespace {
@@ -484,6 +486,27 @@ Reading read_transaction(const StateMachine& machine, std::string_view command) 
     }
     reading.output = transaction_output(*write, outcome, machine);
     return reading;
+}
+
+Output try_transaction(const StateMachine& machine, std::string_view command) {
+    Output output{.status = Status::invalid, .kind = Output::Kind::transaction};
+    server::v1::Command parsed;
+    const std::optional<Write> write =
+        parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))
+            ? decode_transaction(parsed.transaction(), machine.version())
+            : std::nullopt;
+    const auto needs_state = [](const Write::Operation& each) {
+        return each.keeps_expiry || each.takes_value || each.adds;
+    };
+    if (!write || std::ranges::any_of(write->operations, needs_state)) {
+        return output;
+    }
+    output.status = check_rights(*write, parsed.sender(), *machine.tokens(), machine.version());
+    if (output.status == Status::ok) {
+        output.status = StateMachine::Quota(machine, *write, parsed.comment().size(), false)
+                            .check(machine.tokens()->find(parsed.sender()));
+    }
+    return output;
 }
 
 }  // namespace cairn::fsm

@@ -123,4 +123,8 @@ struct Reading {
 // entry. Its idempotency key is ignored. An entry has been applied.
 Reading read_transaction(const StateMachine& machine, std::string_view command);
 
+// Returns only the status that the sender's rights and the quotas give a transaction in this state.
+// Its conditions aren't checked. It must have no move, no add and no put that keeps an expiry.
+Output try_transaction(const StateMachine& machine, std::string_view command);
+
 }  // namespace cairn::fsm

@@ -83,7 +83,9 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResul
         }
     }
     if (outcome_.failures.empty()) {
-        outcome_.refusal = Quota(machine_, write_).check(sender);
+        outcome_.refusal =
+            Quota(machine_, write_, machine_.attribution_.detail_bytes(), machine_.is_cluster_full_)
+                .check(sender);
     }
     if (outcome_.failures.empty() && outcome_.refusal == Status::ok) {
         for (const Operation& operation : write_.operations) {

@@ -207,6 +207,7 @@ plan_sources = files(
   'plan/rules.cc',
   'plan/searches.cc',
   'plan/service_reads.cc',
+  'plan/sync.cc',
   'plan/undo.cc',
   'plan/undone_moves.cc',
 )
@@ -277,6 +278,7 @@ gateway_sources = files(
   'gateway/formats/socket_message.cc',
   'gateway/formats/socket_shorthands.cc',
   'gateway/formats/stream_message.cc',
+  'gateway/formats/sync_json.cc',
   'gateway/formats/transaction_json.cc',
   'gateway/formats/value_json.cc',
   'gateway/formats/precondition.cc',

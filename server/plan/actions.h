@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -22,6 +23,10 @@ class PageBuilder {
 
     // Call it for each name, in their order. Returns false if the name is for the next page.
     [[nodiscard]] bool begin(std::string_view name);
+    // Returns whether the request selects this name, and notes that the plan has it.
+    bool select(std::string_view name);
+    // Returns the problem if the plan is whole and lacks one of the request's names.
+    std::optional<Problem> check_names() const;
     // Says that there are more names, without one.
     void end_early() { summary_.next = last_name_; }
 
@@ -37,6 +42,7 @@ class PageBuilder {
     const Sink& sink_;
     Summary summary_;
     std::string last_name_;
+    std::set<const std::string*> found_names_;  // of the request
     std::size_t item_count_ = 0;
     std::size_t examined_count_ = 0;
     bool is_sink_full_ = false;
@@ -47,6 +53,8 @@ Procedure<std::optional<Problem>> plan_action(const Undo& undo, Planning& planni
 Procedure<std::optional<Problem>> plan_action(const Revert& revert, Planning& planning,
                                               PageBuilder& page);
 Procedure<std::optional<Problem>> plan_action(const Copy& copy, Planning& planning,
+                                              PageBuilder& page);
+Procedure<std::optional<Problem>> plan_action(const Sync& sync, Planning& planning,
                                               PageBuilder& page);
 
 // "12" or "12-14".

@@ -9,12 +9,6 @@
 namespace cairn::plan {
 namespace {
 
-// A type that isn't known is no difference.
-bool is_equal(const Value& a, const Value& b) {
-    using enum fsm::ValueType;
-    return has_same_content(a, b) && (a.type == b.type || a.type == unknown || b.type == unknown);
-}
-
 class CopyPlanner {
  public:
     CopyPlanner(const Copy& copy, Planning& planning, PageBuilder& page)
@@ -29,7 +23,7 @@ class CopyPlanner {
     bool is_in_source(const Item& item) const {
         return copy_.is_folder() && item.name.starts_with(copy_.from);
     }
-    bool is_wanted(const Item& item) const;
+    bool is_wanted(const Item& item);
     void add_item(Item item);
 
     const Copy& copy_;
@@ -121,10 +115,12 @@ Item CopyPlanner::item_of(ValuePair pair) const {
     return item;
 }
 
-bool CopyPlanner::is_wanted(const Item& item) const {
-    const Request& request = page_.request();
-    return item.wanted ? request.selects(item.name) || request.selects(item.source)
-                       : request.selects(item.name) && !is_in_source(item);
+bool CopyPlanner::is_wanted(const Item& item) {
+    if (!item.wanted) {
+        return !is_in_source(item) && page_.select(item.name);
+    }
+    const bool has_source = page_.select(item.source);
+    return page_.select(item.name) || has_source;
 }
 
 void CopyPlanner::add_item(Item item) {

@@ -1,4 +1,4 @@
-// The requests for an undo, a revert, a copy and a rename, and the items of their plans.
+// The requests for an undo, a revert, a copy, a rename and a sync, and the items of their plans.
 //
 // Plain values, for any thread. All times are UTC on the cluster's clock.
 #pragma once
@@ -6,6 +6,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -79,12 +81,23 @@ struct Copy {
     bool prunes = false;      // it deletes the targets that have no source
 };
 
+// Makes a folder have these values, all of them permanent.
+struct Sync {
+    using Values = std::map<std::string, Value, std::less<>>;  // by their whole names
+
+    std::string prefix;
+    std::shared_ptr<const Values> values;  // never null
+    bool overwrites = true;                // values that differ
+    bool prunes = false;                   // it deletes the other values of the folder
+    bool allows_empty = false;             // `prunes` without any values
+};
+
 using Names = std::set<std::string, std::less<>>;
 
 struct Request {
     bool selects(std::string_view name) const { return !names || names->contains(name); }
 
-    std::variant<Undo, Revert, Copy> action;
+    std::variant<Undo, Revert, Copy, Sync> action;
     std::optional<Names> names = {};  // none: all. Either name of a copy or a move selects it
     bool skips_conflicts = false;
     bool restores_ttls = true;  // otherwise it leaves values with a TTL or a lease alone

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "fsm/transaction.h"
@@ -53,6 +54,12 @@ class PlanRun {
     Awaitable<Result<server::ListChanges::Answer>> find(server::FindChanges query);
     Awaitable<std::optional<Problem>> check_unchanged();
     Awaitable<std::optional<Problem>> write();
+    Awaitable<server::Transact> take_transaction();
+    // For a dry run that has its first page.
+    Awaitable<std::optional<Problem>> find_refusal();
+    // For a run of the whole plan: returns the problem that its write would have.
+    Awaitable<std::optional<Problem>> try_write(const PlanResult& first_page);
+    Problem with_lasting_cause(Problem problem) const;
     // A list of conflicts is copied once more, into the body of its problem.
     std::size_t response_bytes() const {
         const PlanResult& result = collector_.result;
@@ -79,6 +86,7 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
     PlanResult& result = collector_.result;
     if (!problem && call_.is_dry_run) {
         result.index = planning_.index;
+        problem = call_.request.after.empty() ? co_await find_refusal() : std::nullopt;
     } else if (!problem && !result.has_conflicts) {
         problem = collector_.is_too_large ? too_large() : co_await check_unchanged();
     }
@@ -87,14 +95,71 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
             !call_.is_dry_run && !result.has_conflicts && collector_.change_count != 0;
         problem = writes ? co_await write() : reads_.charge(response_bytes());
     }
-    if (problem && problem->code() == Code::overloaded && reads_.exceeds_memory()) {
-        co_return too_many_changes(call_.request,
-                                   "The changes are too large for this node's memory.");
-    }
     if (problem) {
-        co_return std::move(*problem);
+        co_return with_lasting_cause(std::move(*problem));
     }
     co_return take_result();
+}
+
+Problem PlanRun::with_lasting_cause(Problem problem) const {
+    return problem.code() == Code::overloaded && reads_.exceeds_memory()
+               ? too_many_changes(call_.request,
+                                  "The changes are too large for this node's memory.")
+               : std::move(problem);
+}
+
+Awaitable<std::optional<Problem>> PlanRun::find_refusal() {
+    PlanResult& result = collector_.result;
+    PlanCall whole = call_;
+    whole.is_dry_run = false;
+    whole.planned_at = planning_.index;
+    whole.to = result.to ? std::optional(server::Moment{*result.to}) : std::nullopt;
+    whole.request.items_max = SIZE_MAX;
+    PlanRun trial(service_, context_, whole, present_);
+    std::optional<Problem> problem = co_await trial.try_write(result);
+    context_.receipt = {};
+    if (problem) {
+        problem = trial.with_lasting_cause(std::move(*problem));
+    }
+    const bool is_refusal =
+        problem &&
+        (problem->reason == Reason::too_many_changes || problem->code() == Code::forbidden ||
+         problem->code() == Code::too_large || problem->code() == Code::quota_exceeded);
+    if (!is_refusal) {
+        co_return problem;
+    }
+    problem->outcome = server::Outcome::not_applied;
+    result.refusal = std::move(problem);
+    co_return std::nullopt;
+}
+
+Awaitable<std::optional<Problem>> PlanRun::try_write(const PlanResult& first_page) {
+    if (first_page.summary.next) {
+        if (std::optional<Problem> problem = co_await plan()) {
+            co_return problem;
+        }
+    } else {
+        std::ignore = std::ranges::all_of(
+            first_page.items, [this](const Item& item) { return collector_.add(item); });
+    }
+    if (collector_.is_too_large || collector_.change_count == 0) {
+        co_return collector_.is_too_large ? std::optional(too_large()) : std::nullopt;
+    }
+    if (std::optional<Problem> problem = reads_.check_limits(2 * collector_.written_bytes)) {
+        co_return problem;
+    }
+    server::TryTransact trial{co_await take_transaction()};
+    const Result<server::Accepted> accepted = co_await service_.call(context_, std::move(trial));
+    co_return accepted ? std::nullopt : std::optional(accepted.error());
+}
+
+Awaitable<server::Transact> PlanRun::take_transaction() {
+    const std::int64_t now_ns =
+        present_.now_utc_ns + server::system_clock().steady_ns() - began_ns_;
+    server::Transact transact{{}, call_.guard, fsm::planned_operations_max};
+    transact.transaction =
+        co_await service_.worker().run(true, [&] { return collector_.take_transaction(now_ns); });
+    co_return transact;
 }
 
 PlanResult PlanRun::take_result() {
@@ -228,11 +293,7 @@ Awaitable<std::optional<Problem>> PlanRun::write() {
     if (std::optional<Problem> problem = reads_.check_limits(more_bytes)) {
         co_return problem;
     }
-    const std::int64_t now_ns =
-        present_.now_utc_ns + server::system_clock().steady_ns() - began_ns_;
-    server::Transact transact{{}, call_.guard, fsm::planned_operations_max};
-    transact.transaction =
-        co_await service_.worker().run(true, [&] { return collector_.take_transaction(now_ns); });
+    server::Transact transact = co_await take_transaction();
     const auto output = co_await service_.call(context_, std::move(transact));
     if (output) {
         collector_.result.index = output->index();

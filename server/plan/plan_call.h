@@ -1,5 +1,5 @@
-// An undo, a revert, a copy or a rename that a client has asked this node for: it reads the state
-// of one moment, plans, and writes one transaction with conditions.
+// An undo, a revert, a copy, a rename or a sync that a client has asked this node for: it reads the
+// state of one moment, plans, and writes one transaction with conditions.
 //
 // For the gateway thread. It makes several calls with the context, and leaves the receipt of the
 // whole request there. If nothing was written, the front end must still settle that. The memory for
@@ -34,6 +34,9 @@ struct PlanResult {
     std::vector<Item> items = {};
     Summary summary = {};
     bool has_conflicts = false;
+    // On the first page of a dry run: what the whole plan would get for rights, a quota or its
+    // size.
+    std::optional<server::Problem> refusal = {};
     bool is_truncated = false;       // items are missing, and there is no next page
     std::size_t response_bytes = 0;  // the items take at most this much as JSON
 };

@@ -75,6 +75,19 @@ std::optional<Problem> check_action(const Copy& copy, const Names& names) {
     });
 }
 
+std::optional<Problem> check_action(const Sync& sync, const Names& names) {
+    if (!fsm::is_storable_name(sync.prefix) || !sync.prefix.ends_with('/')) {
+        return invalid(R"("prefix" must be a folder that ends with a slash, such as "app/".)");
+    }
+    // The likely cause is a file that a script has failed to read.
+    if (sync.prunes && sync.values->empty() && !sync.allows_empty) {
+        return invalid(R"("values" is empty, so "prune" would delete the whole folder. If you )"
+                       R"(want that, add "allow_empty":true.)");
+    }
+    return check_inside(names,
+                        [&](const std::string& name) { return name.starts_with(sync.prefix); });
+}
+
 std::string command_words(const Undo& undo) {
     constexpr std::size_t shown_ranges_max = 20;
     std::string words = "undo";
@@ -106,6 +119,11 @@ std::string command_words(const Copy& copy) {
            (copy.overwrites ? " --overwrite" : "") + operand_words({copy.from, copy.to});
 }
 
+std::string command_words(const Sync& sync) {
+    return std::string(sync.prunes ? "sync --prune" : "sync") +
+           operand_words({"FILE", sync.prefix});
+}
+
 // These return whether that command lacks a part of the request, apart from its names.
 bool lacks_flags(const Undo& /*undo*/, const Request& /*request*/) {
     return false;
@@ -119,6 +137,10 @@ bool lacks_flags(const Revert& revert, const Request& /*request*/) {
 
 bool lacks_flags(const Copy& copy, const Request& request) {
     return copy.prunes || request.skips_conflicts;
+}
+
+bool lacks_flags(const Sync& sync, const Request& request) {
+    return !sync.overwrites || !request.restores_ttls;
 }
 
 // The folder whose values a plan reads, also if it has no item for them.
@@ -156,6 +178,30 @@ bool PageBuilder::begin(std::string_view name) {
     last_name_ = name;
     ++examined_count_;
     return true;
+}
+
+bool PageBuilder::select(std::string_view name) {
+    if (!request_.names) {
+        return true;
+    }
+    const auto found = request_.names->find(name);
+    if (found != request_.names->end()) {
+        found_names_.insert(&*found);
+    }
+    return found != request_.names->end();
+}
+
+std::optional<Problem> PageBuilder::check_names() const {
+    if (!request_.names || !request_.after.empty() || summary_.next) {
+        return std::nullopt;
+    }
+    for (const std::string& name : *request_.names) {
+        if (!found_names_.contains(&name)) {
+            return Problem{server::Reason::no_such_value,
+                           "The plan has no value " + shown(name) + "; check \"names\"."};
+        }
+    }
+    return std::nullopt;
 }
 
 void PageBuilder::add(Item item) {
@@ -196,6 +242,7 @@ Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning,
     std::optional<Problem> problem = co_await std::visit(
         [&](const auto& action) { return plan_action(action, planning, page); }, request.action);
     planning.held_bytes = 0;
+    problem = problem ? problem : page.check_names();
     if (problem) {
         co_return std::move(*problem);
     }

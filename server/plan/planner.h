@@ -1,5 +1,5 @@
-// Plans an undo, a revert, a copy or a rename. It is the only place with their rules: the node runs
-// it for the API, and the command line for plans beyond the node's memory.
+// Plans an undo, a revert, a copy, a rename or a sync. It is the only place with their rules: the
+// node runs it for the API, and the command line for plans beyond the node's memory.
 //
 // It has no I/O and no clock, and runs on any thread, one at a time. Arguments by reference must
 // outlive a procedure. An exception of Reads or of the sink reaches the code that has resumed the
@@ -34,7 +34,8 @@ struct Planning {
 std::optional<Problem> check(const Request& request);
 
 // The request must have passed check(). It fails with Reason::no_such_value if there is nothing to
-// plan for, and with Reason::not_permitted if the caller can read only a part of an undone write.
+// plan for or a whole plan lacks one of Request::names, and with Reason::not_permitted if the
+// caller can read only a part of an undone write.
 Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning, const Sink& sink);
 
 // Returns a change after the plan's moment, and up to `until`, that outdates the plan. `names` are

@@ -71,7 +71,7 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_value() {
     }
     Item item{name, std::move(*now), std::move(*then)};
     has_values_ = has_values_ || item.now || item.wanted;
-    if (!page_.request().selects(name) || (!item.now && !item.wanted)) {
+    if ((!item.now && !item.wanted) || !page_.select(name)) {
         co_return std::nullopt;
     }
     if (is_untouched(item)) {
@@ -106,7 +106,7 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_folder() {
         if (!page_.begin(item.name)) {
             co_return std::nullopt;
         }
-        if (!page_.request().selects(item.name)) {
+        if (!page_.select(item.name)) {
             continue;
         }
         if (is_untouched(item)) {

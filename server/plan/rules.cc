@@ -22,6 +22,11 @@ bool has_same_content(const Value& a, const Value& b) {
            has_same_expiry(a, b);
 }
 
+bool is_equal(const Value& a, const Value& b) {
+    using enum fsm::ValueType;
+    return has_same_content(a, b) && (a.type == b.type || a.type == unknown || b.type == unknown);
+}
+
 bool is_same(const std::optional<Value>& a, const std::optional<Value>& b) {
     return a && b ? has_same_content(*a, *b) && a->type == b->type : !a && !b;
 }

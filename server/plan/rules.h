@@ -23,6 +23,8 @@ constexpr Omission ended_lease_omission{Item::Reason::lease, "was tied to a leas
 bool has_same_expiry(const Value& a, const Value& b);
 // Whether they have the same bytes, lease and expiry.
 bool has_same_content(const Value& a, const Value& b);
+// The same, but a type that isn't known is no difference, and two others are.
+bool is_equal(const Value& a, const Value& b);
 // Whether both are missing, or have the same content and type.
 bool is_same(const std::optional<Value>& a, const std::optional<Value>& b);
 

@@ -125,7 +125,7 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
 UndoPlanner::Step UndoPlanner::read_targets() {
     std::optional<Problem> problem = co_await read_ranges([this](Change& change) {
         planning_.held_bytes += change.may_be_move ? unrecorded_.add(change) : moves_.add(change);
-        if (page_.request().selects(change.name)) {
+        if (page_.select(change.name)) {
             add_undone(change);
         }
         return fits_memory();

@@ -360,6 +360,45 @@ Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& ans
     return output;
 }
 
+// ---- TryTransact
+
+std::size_t bytes_of(const TryTransact& call) {
+    return bytes_of(call.transact);
+}
+
+Result<Write> query_of(TryTransact& call, const Terms& terms) {
+    Result<Write> write =
+        encode_write(call.transact.transaction, {.comment = call.transact.guard.comment}, terms,
+                     call.transact.operations_max);
+    if (write) {
+        write->only_reads = write->is_trial = true;
+    }
+    return write;
+}
+
+Claim claim_of(const TryTransact& /*call*/) {
+    return {};
+}
+
+Result<Accepted> result_of(const TryTransact& call, Write::Answer& answer, const Context& context) {
+    const v1::Transaction& transaction = call.transact.transaction;
+    if (answer.output.status == fsm::Status::ok) {
+        return Accepted();
+    }
+    if (answer.output.status == fsm::Status::grant_full) {
+        return grant_problem(answer.output, put_names(transaction), context.caller);
+    }
+    if (answer.output.status == fsm::Status::forbidden) {
+        for (const fsm::NameUse& use : fsm::uses_of(transaction)) {
+            if (!context.caller.allows(use)) {
+                return Problem{Reason::not_permitted, "Your token doesn't allow writing " +
+                                                          shown(use.common_prefix()) + "."};
+            }
+        }
+    }
+    return problem_of(answer.output, {});
+}
+
 // ---- WriteInput
 
 std::size_t bytes_of(const WriteInput& call) {

@@ -141,6 +141,19 @@ Claim claim_of(const Transact& call);
 Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& answer,
                                         const Context& context);
 
+// Asks whether the caller's rights and the quotas allow a transaction now, without its conditions.
+// It writes nothing, and isn't audited.
+struct TryTransact {
+    Transact transact;
+};
+
+struct Accepted {};
+
+std::size_t bytes_of(const TryTransact& call);
+Result<Write> query_of(TryTransact& call, const Terms& terms);
+Claim claim_of(const TryTransact& call);
+Result<Accepted> result_of(const TryTransact& call, Write::Answer& answer, const Context& context);
+
 // A set, update or delete of the AtomicValue protocol, without unknown fields.
 struct WriteInput {
     std::string name;

@@ -52,6 +52,7 @@ struct Write {
     fsm::Version needed_version = fsm::oldest_served_version;
     // A transaction of gets and checks. It is answered like a linearizable read, without the log.
     bool only_reads = false;
+    bool is_trial = false;  // with only_reads: any transaction, for fsm::try_transaction()
     // A change of tokens that may concern other stores; see server/node/catalog/cluster_access.h.
     bool spans_stores = false;
     WriteRepeat repeat = WriteRepeat::never;

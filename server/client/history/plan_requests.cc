@@ -41,6 +41,10 @@ const char* add_action(const plan::Copy& copy, Json& body) {
     return copy.is_rename ? "/v1/rename" : "/v1/copy";
 }
 
+const char* add_action(const plan::Sync& /*sync*/, Json& /*body*/) {
+    return "/v1/sync";
+}
+
 server::HttpQuestion plan_question(const plan::Request& request, Json body) {
     if (request.skips_conflicts) {
         body["skip_conflicts"] = true;

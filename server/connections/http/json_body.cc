@@ -45,15 +45,15 @@ class JsonReader {
 
     bool null() { return value_.is_open() ? add_literal("null") : add(nullptr) != nullptr; }
     bool boolean(bool value) {
-        return is_in_value() ? add_literal(value ? "true" : "false") : add(value) != nullptr;
+        return is_literal() ? add_literal(value ? "true" : "false") : add(value) != nullptr;
     }
     // The parser calls this only for numbers with a minus sign.
     bool number_integer(nlohmann::json::number_integer_t value) {
-        return is_in_value() ? add_literal(value == 0 ? "-0" : std::to_string(value))
-                             : add(value) != nullptr;
+        return is_literal() ? add_literal(value == 0 ? "-0" : std::to_string(value))
+                            : add(value) != nullptr;
     }
     bool number_float(nlohmann::json::number_float_t value, const std::string& spelling) {
-        return is_in_value() ? add_literal(spelling) : add(value) != nullptr;
+        return is_literal() ? add_literal(spelling) : add(value) != nullptr;
     }
     bool binary(nlohmann::json::binary_t&) { return false; }  // not in text
     bool start_array(std::size_t) { return begin('['); }
@@ -65,7 +65,7 @@ class JsonReader {
         if (is_id_ && open_.size() == 1) {
             result.id = value;
         }
-        return is_in_value() ? add_literal(std::to_string(value)) : add(value) != nullptr;
+        return is_literal() ? add_literal(std::to_string(value)) : add(value) != nullptr;
     }
 
     bool string(std::string& value) {
@@ -83,8 +83,9 @@ class JsonReader {
         }
         if (open_.size() == 1) {
             is_in_operations_ = name == "operations";
+            is_in_settings_ = place_ == ValuePlace::settings && name.starts_with("values");
         }
-        const std::string same_name = json_name(name);
+        const std::string same_name = is_setting() ? name : json_name(name);
         const bool is_twice = !open_.back().names.insert(same_name).second;
         if (is_twice) {
             result.fault = "has the member " + shown(name) + " more than once";
@@ -103,7 +104,7 @@ class JsonReader {
         constexpr int number_overflow = 406;
         result.id.reset();
         const std::string place = " (at byte " + std::to_string(position) + ")";
-        if (error.id == number_overflow && is_in_value()) {
+        if (error.id == number_overflow && is_literal()) {
             return fail("has a number beyond 1e308" + place + "; send it as a string");
         }
         return fail("is not valid JSON in UTF-8" + place);
@@ -145,10 +146,18 @@ class JsonReader {
                                    ? open_.size() == 1
                                    : place_ == ValuePlace::operations && is_in_operations_ &&
                                          open_.size() == operation_depth;
-        return is_in_put && key_ == "value" && open_.back().value->is_object();
+        return (is_in_put || (is_in_settings_ && open_.size() == 3)) && key_ == "value" &&
+               open_.back().value->is_object();
     }
+    // Whether the next token is a member of the values of a sync.
+    bool is_setting() const { return is_in_settings_ && open_.size() == 2; }
+    // Whether the next boolean or number keeps its spelling.
+    bool is_literal() const { return is_in_value() || is_setting(); }
 
     bool add_literal(std::string_view spelling) {
+        if (is_setting()) {
+            return add({{"value", spelling}, {"type", "other"}}) != nullptr;
+        }
         value_.literal(spelling);
         return add_value_if_complete();
     }
@@ -184,6 +193,7 @@ class JsonReader {
     std::string key_;         // the name of the member that is being read
     bool is_id_ = false;      // whether that is the id
     bool is_in_operations_ = false;
+    bool is_in_settings_ = false;
     CompactJson value_;
 };
 

@@ -31,7 +31,9 @@ struct CheckedJson {
 
 // Where a body has values to store, in members named "value". A boolean, number, object or array
 // there becomes a string with its compact text, and the rules below don't apply within it.
-enum class ValuePlace : std::uint8_t { none, body, operations };
+// `settings` is for a sync. Its objects "values" and "values_base64" have any names, and a boolean
+// or a number in them becomes {"value":TEXT,"type":"other"}.
+enum class ValuePlace : std::uint8_t { none, body, operations, settings };
 
 // Accepts one valid JSON document that all parsers read alike: no object has a member twice, not
 // even under both names that protobuf gives it. Its depth and number of values are limited, so that

@@ -10,9 +10,11 @@
 #include "server/base/append.h"
 #include "server/base/base64.h"
 #include "server/base/json_text.h"
+#include "server/connections/http/http_problem.h"
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/parameters.h"
+#include "server/gateway/formats/sync_json.h"
 #include "server/gateway/formats/value_json.h"
 #include "server/service/write_command.h"
 
@@ -59,6 +61,9 @@ class PlanMembers {
         if (!is_valid && !problem_) {
             problem_ = invalid(detail);
         }
+    }
+    void keep(std::optional<Problem> problem) {
+        problem_ = problem_ ? problem_ : std::move(problem);
     }
     // An unknown member comes first, because it may be a misspelling of a missing one.
     std::optional<Problem> finish() const {
@@ -152,6 +157,26 @@ plan::Copy take_copy(PlanMembers& members, bool is_rename) {
             members.flag("prune")};
 }
 
+plan::Sync take_sync(PlanMembers& members) {
+    const std::optional<std::string> prefix = members.name("prefix");
+    const auto values = std::make_shared<plan::Sync::Values>();
+    bool has_values = false;
+    for (const std::string key : {"values", "values_base64"}) {
+        nlohmann::json object = members.take(key);
+        // PHP writes an empty map as a list.
+        const bool is_map = object.is_object() || object == nlohmann::json::array();
+        members.require(is_map || object.is_null(), '"' + key + "\" must be an object.");
+        if (is_map) {
+            members.keep(take_sync_values(object, prefix.value_or(""), key != "values", *values));
+            has_values = true;
+        }
+    }
+    members.require(prefix && has_values, R"(The body must have "prefix" and "values", such as )"
+                                          R"({"prefix":"app/","values":{"db/host":"db1"}}.)");
+    return {prefix.value_or(""), values, members.flag("overwrite", true), members.flag("prune"),
+            members.flag("allow_empty")};
+}
+
 // ---- results
 
 // ,"value","expire"?,"lease"?,"lock"? and the type.
@@ -235,7 +260,10 @@ void append_items(const plan::PlanResult& result, plan::Item::Kind kind, bool wi
 Result<plan::PlanCall> parse_plan_json(PlanAction action, std::string_view body,
                                        std::int64_t now_utc_ns) {
     constexpr std::size_t values_max = 2 * fsm::transaction_operations_max + json_values_max;
-    auto [json, fault, id] = parse_json_body(body, values_max);
+    auto [json, fault, id] =
+        action == PlanAction::sync
+            ? parse_json_body(body, transaction_json_values_max, ValuePlace::settings)
+            : parse_json_body(body, values_max);
     if (!json.is_object()) {
         return invalid("The body " + (fault.empty() ? "must be a JSON object" : fault) + ".");
     }
@@ -251,6 +279,8 @@ Result<plan::PlanCall> parse_plan_json(PlanAction action, std::string_view body,
         request.action = take_undo(members);
     } else if (action == PlanAction::revert) {
         request.action = take_revert(members, now_utc_ns, call.to);
+    } else if (action == PlanAction::sync) {
+        request.action = take_sync(members);
     } else {
         request.action = take_copy(members, action == PlanAction::rename);
     }
@@ -300,6 +330,10 @@ void append_plan_json(const plan::PlanResult& result, bool is_dry_run, std::stri
     if (result.summary.next) {
         out += ',';
         append_bytes_member("next", *result.summary.next, out);
+    }
+    if (result.refusal) {
+        out += ",\"refusal\":";
+        append_problem_json(*result.refusal, out);
     }
     out += result.is_truncated ? ",\"truncated\":true}" : "}";
 }

@@ -1,4 +1,4 @@
-// The requests and results of an undo, a revert, a copy and a rename, as JSON.
+// The requests and results of an undo, a revert, a copy, a rename and a sync, as JSON.
 //
 // Pure functions for any thread; any bytes may come in.
 #pragma once
@@ -11,13 +11,13 @@
 
 namespace cairn::server {
 
-enum class PlanAction : std::uint8_t { undo, revert, copy, rename };
+enum class PlanAction : std::uint8_t { undo, revert, copy, rename, sync };
 
 // Sets all of the call but its idempotency key. `now_utc_ns` is for a moment that is a duration.
 Result<plan::PlanCall> parse_plan_json(PlanAction action, std::string_view body,
                                        std::int64_t now_utc_ns);
 
-// {"index"?,"to"?,"changes","skipped","conflicts"?,"unchanged","next"?,"truncated"?}
+// {"index"?,"to"?,"changes","skipped","conflicts"?,"unchanged","next"?,"refusal"?,"truncated"?}
 void append_plan_json(const plan::PlanResult& result, bool is_dry_run, std::string& out);
 // ,"conflicts":[…]
 void append_conflicts_member(const plan::PlanResult& result, bool with_content, std::string& out);

@@ -1,4 +1,4 @@
-// POST /v1/undo, /v1/revert, /v1/copy and /v1/rename: changes that the node plans itself.
+// POST /v1/undo, /v1/revert, /v1/copy, /v1/rename and /v1/sync: changes that the node plans itself.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -34,6 +34,9 @@ HttpResponse conflicts_response(const plan::PlanResult& result) {
 std::string main_name_of(const plan::Request& request) {
     if (const auto* const revert = std::get_if<plan::Revert>(&request.action)) {
         return revert->name.value_or(revert->prefix.value_or(""));
+    }
+    if (const auto* const sync = std::get_if<plan::Sync>(&request.action)) {
+        return sync->prefix;
     }
     const auto* const undo = std::get_if<plan::Undo>(&request.action);
     if (undo == nullptr) {
@@ -90,6 +93,7 @@ std::span<const Route> plan_routes() {
         plan_route("/v1/revert", post_plan<PlanAction::revert>),
         plan_route("/v1/copy", post_plan<PlanAction::copy>),
         plan_route("/v1/rename", post_plan<PlanAction::rename>),
+        plan_route("/v1/sync", post_plan<PlanAction::sync>),
     };
     return routes;
 }

@@ -11,6 +11,11 @@ namespace cairn::server {
 
 namespace {
 
+fsm::Reading read_or_try(const fsm::StateMachine& state, std::string_view command, bool is_trial) {
+    return is_trial ? fsm::Reading{.output = fsm::try_transaction(state, command)}
+                    : fsm::read_transaction(state, command);
+}
+
 void answer_with(fsm::Reading reading, AskedPointer<Write>& asked) {
     asked->answer.output = std::move(reading.output);
     asked->answer.read_values = std::move(reading.values);
@@ -26,7 +31,7 @@ bool TransactionReads::is_long(const Write& query) const {
 std::size_t TransactionReads::serve(const fsm::StateMachine& data, AskedPointer<Write> asked) {
     if (!is_long(asked->query)) {
         constexpr std::size_t operation_work = 5;
-        fsm::Reading reading = fsm::read_transaction(data, asked->query.command);
+        fsm::Reading reading = read_or_try(data, asked->query.command, asked->query.is_trial);
         // A refused one has no values, but was parsed and checked all the same.
         const std::size_t operations =
             reading.values.empty()
@@ -37,8 +42,9 @@ std::size_t TransactionReads::serve(const fsm::StateMachine& data, AskedPointer<
         return operation_work * operations;
     }
     const auto reading = std::make_shared<fsm::Reading>();
-    const auto read = [reading, command = asked->query.command](const fsm::StateMachine& state) {
-        *reading = fsm::read_transaction(state, command);
+    const auto read = [reading, command = asked->query.command,
+                       is_trial = asked->query.is_trial](const fsm::StateMachine& state) {
+        *reading = read_or_try(state, command, is_trial);
     };
     in_job_ = std::move(asked);
     lender_.submit(read, [this, reading](bool is_valid) {
