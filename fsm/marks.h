@@ -24,6 +24,11 @@ constexpr std::optional<ValueType> parse_value_type(std::string_view name) {
                              : std::nullopt;
 }
 
+// A type that isn't known differs from none.
+constexpr bool are_different(ValueType a, ValueType b) {
+    return a != b && a != ValueType::unknown && b != ValueType::unknown;
+}
+
 enum class LockMark : std::uint8_t {
     // It is a lock if it has a TTL or a lease. That is right for permanent values and etcd's keys.
     // It is also the rule for values from before version 26, so files need no migration.

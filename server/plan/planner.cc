@@ -116,7 +116,8 @@ std::string command_words(const Revert& revert) {
 
 std::string command_words(const Copy& copy) {
     return std::string(copy.is_rename ? "rename" : "copy") +
-           (copy.overwrites ? " --overwrite" : "") + operand_words({copy.from, copy.to});
+           (copy.overwrites ? " --overwrite" : "") + (copy.prunes ? " --prune" : "") +
+           operand_words({copy.from, copy.to});
 }
 
 std::string command_words(const Sync& sync) {
@@ -135,8 +136,8 @@ bool lacks_flags(const Revert& revert, const Request& /*request*/) {
            (!prefix.ends_with('/') || (revert.name && prefix != *revert.name + '/'));
 }
 
-bool lacks_flags(const Copy& copy, const Request& request) {
-    return copy.prunes || request.skips_conflicts;
+bool lacks_flags(const Copy& /*copy*/, const Request& request) {
+    return request.skips_conflicts;
 }
 
 bool lacks_flags(const Sync& sync, const Request& request) {
@@ -283,7 +284,9 @@ Problem too_many_changes(const Request& request, std::string_view sentence) {
     const auto* const undo = std::get_if<Undo>(&request.action);
     std::string words =
         std::visit([](const auto& action) { return command_words(action); }, request.action);
-    words.insert(words.find(' '), request.restores_ttls ? "" : " --no-restore-ttls");
+    if (!request.restores_ttls && !std::holds_alternative<Sync>(request.action)) {
+        words.insert(words.find(' '), " --no-restore-ttls");
+    }
     const bool has_other_options =
         request.names ||
         std::visit([&](const auto& action) { return lacks_flags(action, request); },

@@ -23,8 +23,7 @@ bool has_same_content(const Value& a, const Value& b) {
 }
 
 bool is_equal(const Value& a, const Value& b) {
-    using enum fsm::ValueType;
-    return has_same_content(a, b) && (a.type == b.type || a.type == unknown || b.type == unknown);
+    return has_same_content(a, b) && !fsm::are_different(a.type, b.type);
 }
 
 bool is_same(const std::optional<Value>& a, const std::optional<Value>& b) {

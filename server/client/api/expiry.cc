@@ -46,12 +46,4 @@ Asked ask_for_time(Endpoints& endpoints, const Json& token) {
                      .asked;
 }
 
-Response<WrittenValue> rewrite_value(const std::string& name, std::uint64_t index,
-                                     const std::string& bytes, Endpoints& endpoints) {
-    return call(
-        endpoints,
-        PutValue{
-            .name = name, .bytes = bytes, .keep_expiry = true, .if_match = std::to_string(index)});
-}
-
 }  // namespace cairn::client

@@ -1,4 +1,4 @@
-// Carries the expiry and the lease of a value over to a write. For the main thread; blocks.
+// Carries the expiry of a value over to a write. For the main thread; blocks.
 #pragma once
 
 #include <cstdint>
@@ -28,9 +28,5 @@ class NodeClock {
 
 // Reads something that `token` of GetIdentity may read, because only reads return Cairn-Now.
 Asked ask_for_time(Endpoints& endpoints, const Json& token);
-
-// Replaces the content of `name` if it has this index, and keeps its expiry and lease.
-Response<WrittenValue> rewrite_value(const std::string& name, std::uint64_t index,
-                                     const std::string& bytes, Endpoints& endpoints);
 
 }  // namespace cairn::client

@@ -6,6 +6,7 @@
 #include "server/client/history/plan_run.h"
 #include "server/client/values/plan_writer.h"
 #include "server/plan/plan.h"
+#include "server/settings/cli_option.h"
 
 namespace cairn::client {
 namespace {
@@ -31,6 +32,11 @@ class CopyCommand final : public ClusterCommand {
                    "its name")
             .required();
         app.add_flag("--overwrite", copy_.overwrites, "Also replace targets with other content");
+        app.add_flag("--prune", copy_.prunes, "Also delete the values in TO that have no source");
+        add_option(app, "--planned-at", "INDEX", options_.planned_at,
+                   server::whole_number<std::uint64_t>(1, UINT64_MAX),
+                   "Apply the plan that --dry-run has shown with this index. If one of\nits names "
+                   "has changed since, the exit status is 4");
         add_restore_ttls(app, restores_ttls_);
         add_plan_flags(app, options_);
     }

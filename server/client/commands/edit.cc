@@ -12,7 +12,6 @@
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/base/temporary_file.h"
-#include "server/client/api/expiry.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
 #include "server/client/documents/syntax_check.h"
@@ -54,6 +53,7 @@ class EditCommand final : public ClusterCommand {
             "Uses $VISUAL, $EDITOR or vi, and keeps the expiry and the lease. Saves only if\n"
             "nobody else has changed the value meanwhile.\n\n");
         add_name(app, name_);
+        add_comment(app, comment_);
         add_validate(app, validates_);
         add_diff(app);
     }
@@ -91,9 +91,13 @@ class EditCommand final : public ClusterCommand {
             same.update({{"index", index}, {"changed", false}});
             return printed(session.json ? json_line(same.dump()) : "not changed\n");
         }
-        const PutValue create{.name = name_, .bytes = edited, .create = true};
-        const auto saved = is_new ? call(session.endpoints, create)
-                                  : rewrite_value(name_, index, edited, session.endpoints);
+        const auto saved =
+            call(session.endpoints, PutValue{.name = name_,
+                                             .bytes = edited,
+                                             .keep_expiry = !is_new,
+                                             .create = is_new,
+                                             .if_match = is_new ? "" : std::to_string(index),
+                                             .comment = comment_});
         if (!saved) {
             std::string reason = saved.asked.verdict.reason;
             if (reason.ends_with('.')) {
@@ -138,6 +142,7 @@ class EditCommand final : public ClusterCommand {
     }
 
     std::string name_;
+    std::string comment_;
     bool validates_ = false;
 };
 

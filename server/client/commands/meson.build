@@ -7,6 +7,7 @@ command_files = [
   'add',
   'delete',
   'copy',
+  'diff',
   'txn',
   'lock',
   'edit',

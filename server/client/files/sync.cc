@@ -40,18 +40,12 @@ fsm::ValueType type_in(const FileSettings& settings, const std::string& rest) {
     return found == settings.types.end() ? fsm::ValueType::unknown : found->second;
 }
 
-// A missing record is no difference, or every `cairn set` of the file's own text would be drift.
-bool are_other_types(fsm::ValueType stored, fsm::ValueType wanted) {
-    return stored != wanted && stored != fsm::ValueType::unknown &&
-           wanted != fsm::ValueType::unknown;
-}
-
 std::string expiry_note(const StoredValue& value, bool is_deleted) {
     if (!value.lease.empty()) {
-        return fmt::format(" ({} the lease {})", is_deleted ? "has" : "keeps",
+        return fmt::format(" ({} the lease {})", is_deleted ? "has" : "loses",
                            server::in_quotes(value.lease));
     }
-    return !value.expires ? "" : is_deleted ? " (has an expiry)" : " (keeps its expiry)";
+    return !value.expires ? "" : is_deleted ? " (has an expiry)" : " (loses its expiry)";
 }
 
 // Refers to the files and values, which must outlive it.
@@ -110,8 +104,9 @@ SyncPlan::SyncPlan(const FolderOptions& options, const FileSettings& files,
 void SyncPlan::add_stored(const std::string& rest, const StoredValue& value) {
     const auto file = files_.values.find(rest);
     const bool has_file = file != files_.values.end();
-    const bool changes_type = are_other_types(value.type, type_in(files_, rest));
-    if (has_file && file->second == value.bytes && !changes_type) {
+    const bool changes_type = fsm::are_different(value.type, type_in(files_, rest));
+    if (has_file && file->second == value.bytes && !changes_type && !value.expires &&
+        value.lease.empty()) {
         ++untouched.equal;
     } else if (const char* const reason = protection_of(rest, value)) {
         if (has_file || options_.prune) {
@@ -146,10 +141,8 @@ const char* SyncPlan::protection_of(const std::string& rest, const StoredValue& 
 BatchOperation SyncPlan::operation_at(std::size_t position) const {
     const FileChange& change = *order_[position];
     const StoredValue* const stored = change.before ? &values_.at(change.rest) : nullptr;
-    const bool keeps_expiry =
-        stored != nullptr && change.after && (stored->expires || !stored->lease.empty());
     BatchOperation operation =
-        planned_operation(options_.prefix + change.rest, stored, change.after, keeps_expiry);
+        planned_operation(options_.prefix + change.rest, stored, change.after);
     operation.type = type_in(files_, change.rest);
     return operation;
 }
@@ -247,28 +240,6 @@ void match_settings(const StoredValues& values, bool is_dry_run, FileSettings& s
     }
 }
 
-// Reports the kept TTLs that the plan doesn't show: those of unchanged values, or all with --json.
-void print_kept_ttls(const std::string& prefix, const FolderFiles& files,
-                     const StoredValues& values, bool is_json) {
-    std::set<std::string> expiring;
-    for (const auto& [rest, value] : values) {
-        if (value.expires && !value.is_lock && value.lease.empty() && files.contains(rest) &&
-            (is_json || files.at(rest) == value.bytes)) {
-            expiring.insert(prefix + rest);
-        }
-    }
-    if (expiring.empty()) {
-        return;
-    }
-    const std::string text = "sync keeps the TTL of " + listed_paths(expiring) +
-                             "; to make a value permanent, write it with cairn set";
-    if (is_json) {
-        complain(text);
-    } else {
-        print_or_throw(text + "\n");
-    }
-}
-
 void print_left_out(const std::string& prefix, const SyncPlan& plan, bool is_json) {
     for (const auto& [rest, reason] : plan.left_out) {
         Json line{{"change", "left_out"}};
@@ -302,15 +273,13 @@ void check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
     }
 }
 
-int apply_sync_plan(const SyncPlan& plan, const FolderFiles& files, const StoredValues& values,
-                    const PlanOptions& options, Session& session) {
+int apply_sync_plan(const SyncPlan& plan, const PlanOptions& options, Session& session) {
     const auto operation_at = [&](std::size_t position) { return plan.operation_at(position); };
     PlanWriter writer(options, session, {plan.changes.size(), operation_at},
                       "run the command again for the rest");
     writer.announce();
     print_changes(session, options.prefix, options.prefix, plan.changes);
     print_left_out(options.prefix, plan, session.json);
-    print_kept_ttls(options.prefix, files, values, session.json);
     const int status = writer.apply(counts_of(plan.changes), plan.untouched);
     const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
     return has_drift ? exit_condition : status;
@@ -357,7 +326,7 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
     } else if (session.shows_values) {
         hide_ignored_settings(options, plan);
     }
-    return apply_sync_plan(plan, files, values, writing, session);
+    return apply_sync_plan(plan, writing, session);
 }
 
 }  // namespace cairn::client

@@ -150,11 +150,11 @@ plan::Procedure<> keep_result(plan::Procedure<plan::Result<plan::Summary>> plann
 
 }  // namespace
 
-plan::Result<plan::Summary> make_local_plan(const plan::Request& request, const plan::Sink& sink,
-                                            Session& session) {
+plan::Result<plan::Summary> make_local_plan(const plan::Request& request, std::uint64_t planned_at,
+                                            const plan::Sink& sink, Session& session) {
     BlockingReads reads(session);
     plan::Planning planning{.reads = reads,
-                            .index = present_index(session),
+                            .index = planned_at != 0 ? planned_at : present_index(session),
                             .now_ns = reads.now_ns(),
                             .held_bytes_max = held_bytes_max()};
     plan::Result<plan::Summary> result;

@@ -8,8 +8,9 @@
 
 namespace cairn::client {
 
-// Plans for the present. A problem in the result is the planner's own; a node's error is thrown.
-plan::Result<plan::Summary> make_local_plan(const plan::Request& request, const plan::Sink& sink,
-                                            Session& session);
+// Plans for that moment, or with 0 for the present. A problem in the result is the planner's own; a
+// node's error is thrown.
+plan::Result<plan::Summary> make_local_plan(const plan::Request& request, std::uint64_t planned_at,
+                                            const plan::Sink& sink, Session& session);
 
 }  // namespace cairn::client

@@ -38,6 +38,9 @@ const char* add_action(const plan::Copy& copy, Json& body) {
     if (copy.overwrites) {
         body["overwrite"] = true;
     }
+    if (copy.prunes) {
+        body["prune"] = true;
+    }
     return copy.is_rename ? "/v1/rename" : "/v1/copy";
 }
 
@@ -69,8 +72,10 @@ bool PlanPage::read(Json json) {
 
 server::HttpQuestion PreviewPlan::http() const {
     Json body{{"dry_run", true}};
-    if (after) {
+    if (planned_at != 0) {
         body["planned_at"] = planned_at;
+    }
+    if (after) {
         set_bytes(body, "after", *after);
     }
     return plan_question(request, std::move(body));

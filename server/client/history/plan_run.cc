@@ -94,7 +94,7 @@ class PlanRun {
     const plan::Undo* undo_ = std::get_if<plan::Undo>(&request_.action);
     const plan::Revert* revert_ = std::get_if<plan::Revert>(&request_.action);
     const plan::Copy* copy_ = std::get_if<plan::Copy>(&request_.action);
-    const PlanOptions& options_;
+    PlanOptions options_;
     Session& session_;
     PlannedChanges changes_;
     const PlannedChanges::Totals& totals_ = changes_.totals();
@@ -142,7 +142,7 @@ bool PlanRun::read_node_plan() {
     }
     std::size_t item_count = 0;
     // Ends, because each page begins after the one before.
-    for (PreviewPlan preview{request_};;) {
+    for (PreviewPlan preview{.request = request_, .planned_at = options_.planned_at};;) {
         const auto page = call(session_.endpoints, preview);
         const auto items = items_of(page->all, copy_ != nullptr && copy_->is_rename);
         const bool is_malformed = page.asked.reply.status == 200 && !items;
@@ -181,7 +181,8 @@ void PlanRun::make_own_plan() {
         add(item);
         return true;
     };
-    const plan::Result<plan::Summary> summary = make_local_plan(request_, sink, session_);
+    const plan::Result<plan::Summary> summary =
+        make_local_plan(request_, options_.planned_at, sink, session_);
     if (summary) {
         changes_.add_unchanged(summary->unchanged_count);
     } else if (summary.error().status() == 404) {
@@ -276,6 +277,7 @@ bool PlanRun::fits_node() const {
 }
 
 int PlanRun::write() {
+    options_.planned_at = copy_ != nullptr ? planned_at_ : 0;
     // A dry run must count transactions as the node would, and that needs no checks for a copy.
     PlanWriter writer(options_, session_, changes_.operations(!options_.dry_run || !fits_node()),
                       rest_advice());

@@ -66,7 +66,6 @@ void append_batch_operation(const BatchOperation& operation, std::string& json) 
     }
     json += operation.value ? R"({"put":{)" : R"({"delete":{)";
     json += name + condition;
-    json += operation.keeps_expiry ? R"(,"keep_expiry":true)" : "";
     json += operation.ttl.empty() ? "" : R"(,"ttl":")" + operation.ttl + '"';
     if (!operation.lease.empty()) {
         json += ',';

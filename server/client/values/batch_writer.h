@@ -34,8 +34,7 @@ struct BatchOperation {
     // The index that the name must have. 0: it must not exist. None: there is no condition.
     std::optional<std::uint64_t> index = {};
     std::int64_t growth_bytes = 0;  // as quotas count them; only for forecasts
-    bool keeps_expiry = false;
-    std::string ttl = {};  // as the API takes it; empty: none
+    std::string ttl = {};           // as the API takes it; empty: none
     std::string_view lease = {};
     std::optional<Partner> partner = {};  // always in the same transaction
     bool is_lock = false;

@@ -49,7 +49,8 @@ ChangeCounts counts_of(std::span<const FileChange> changes) {
 }
 
 int print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
-                  Untouched untouched, std::span<const std::uint64_t> indexes) {
+                  Untouched untouched, std::span<const std::uint64_t> indexes,
+                  std::uint64_t planned_at) {
     const auto [created, updated, deleted] = changes;
     const bool has_changes = created + updated + deleted != 0;
     if (session.json) {
@@ -72,6 +73,9 @@ int print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
         if (indexes.size() > 1) {
             counts["indexes"] = indexes;
         }
+        if (planned_at != 0) {
+            counts["planned_at"] = planned_at;
+        }
         return printed(json_line(counts.dump()));
     }
     std::string text = "nothing to change";
@@ -88,6 +92,7 @@ int print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
         text +=
             fmt::format("; kept {} without a file, which --prune would delete", *untouched.extra);
     }
+    text += planned_at != 0 ? fmt::format("; --planned-at {} applies this plan", planned_at) : "";
     return printed(text + "\n");
 }
 

@@ -51,8 +51,10 @@ std::string change_text(const Session& session, const std::string& prefix,
 void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
                    std::span<const FileChange> changes);
 
-// Prints the numbers, and the `indexes` of the writes. Returns the exit status.
+// Prints the numbers, the `indexes` of the writes, and unless it is 0 the moment of a dry run.
+// Returns the exit status.
 int print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
-                  Untouched untouched, std::span<const std::uint64_t> indexes);
+                  Untouched untouched, std::span<const std::uint64_t> indexes,
+                  std::uint64_t planned_at = 0);
 
 }  // namespace cairn::client

@@ -47,15 +47,13 @@ std::string prefix_of_all(const BatchSource& plan) {
 }  // namespace
 
 BatchOperation planned_operation(std::string name, const StoredValue* stored,
-                                 std::optional<std::string_view> value, bool keeps_expiry) {
-    BatchOperation operation{
-        .name = std::move(name), .value = value, .index = 0, .keeps_expiry = keeps_expiry};
+                                 std::optional<std::string_view> value) {
+    BatchOperation operation{.name = std::move(name), .value = value, .index = 0};
     const auto counted = [&operation](std::string_view bytes, std::string_view lease) {
         return static_cast<std::int64_t>(stored_bytes(operation.name, bytes, lease));
     };
     if (value) {
-        operation.growth_bytes =
-            counted(*value, keeps_expiry && stored != nullptr ? stored->lease : "");
+        operation.growth_bytes = counted(*value, "");
     }
     if (stored != nullptr) {
         operation.index = stored->index;
@@ -150,7 +148,8 @@ int PlanWriter::report_outcome(const Asked& asked, std::uint64_t index, ChangeCo
 
 int PlanWriter::finish(int status, ChangeCounts counts, Untouched untouched) const {
     if (status == exit_done) {
-        status = print_summary(session_, options_.dry_run, counts, untouched, indexes_);
+        status = print_summary(session_, options_.dry_run, counts, untouched, indexes_,
+                               options_.dry_run ? options_.planned_at : 0);
     }
     return print_undo_line(session_, indexes_, status);
 }

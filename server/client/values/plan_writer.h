@@ -21,13 +21,14 @@ namespace cairn::client {
 
 // Replaces `stored` with `value`. Null and none mean that the name doesn't exist.
 BatchOperation planned_operation(std::string name, const StoredValue* stored,
-                                 std::optional<std::string_view> value, bool keeps_expiry = false);
+                                 std::optional<std::string_view> value);
 
 struct PlanOptions {
     std::string prefix;  // all names start with it
     bool dry_run = false;
-    bool atomic = false;  // refuses a plan that needs several transactions
-    std::string comment;  // of every transaction
+    bool atomic = false;           // refuses a plan that needs several transactions
+    std::string comment;           // of every transaction
+    std::uint64_t planned_at = 0;  // the moment of a copy's plan; 0: the present
 };
 
 class PlanWriter {

@@ -108,7 +108,7 @@ TEST_CASE("cost: each kind of operation counts the values that can end with its 
         CHECK(work_at(1'000'000 * second_ns) >= 2);
     }
     // A new kind may do other work than these. Teach it to command_cost.cc, and check that here.
-    CHECK(kinds->field_count() == 7);
+    CHECK(kinds->field_count() == 8);
 }
 
 }  // namespace
