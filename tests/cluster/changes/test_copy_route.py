@@ -63,8 +63,8 @@ def test_names_select_a_pair_by_either_side(cluster, name):
         plan = preview(client, "rename", names=[p + selected], **route)
         assert outline(plan, p) == {"a/new": "deleted", "b/new": "created"}
     expect(send(client, "rename", names=["elsewhere"], **route), 400)
-    for names in ([], [p + "a/missing"]):
-        assert carry_out(client, "rename", names=names, **route) == {"changes": [], "skipped": [], "unchanged": 0}
+    expect(send(client, "rename", names=[p + "a/missing"], **route), 404)
+    assert carry_out(client, "rename", names=[], **route) == {"changes": [], "skipped": [], "unchanged": 0}
     assert outline(carry_out(client, "rename", names=[p + "b/extra"], **route), p) == {"b/extra": "deleted"}
 
 

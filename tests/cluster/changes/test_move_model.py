@@ -39,7 +39,8 @@ class Model:
         if self.random.random() < 0.5:
             indexes = self.random.sample(self.plans[-4:], min(len(self.plans), self.random.choice((1, 1, 2, 3))))
             if self.random.random() < 0.4:
-                members["names"] = self.random.sample(self.names, 3)
+                names = sorted({change["name"] for index in indexes for change in changes_at(self.client, index)})
+                members["names"] = self.random.sample(names, self.random.randint(1, len(names)))
             return "undo", members | {"indexes": indexes}
         folders = [f"{self.prefix}{folder}/" for folder in "xyz"]
         source, target = self.random.sample(self.random.choice((folders, self.names)), 2)

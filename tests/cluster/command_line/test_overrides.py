@@ -20,7 +20,9 @@ def test_a_permanent_version_comes_back_as_permanent(make_cluster, directory):
         assert found["value"] == "info" and "expire" not in found, line
     cairn(cluster, "set", "app/log", "debug", "--ttl", "1h")
     pathlib.Path(directory, "log").write_text("debug")
-    assert "keeps the TTL" in cairn(cluster, "sync", directory, "app/").stdout
+    assert "update app/log (loses its expiry)" in cairn(cluster, "sync", directory, "app/", "--dry-run", status=4).stdout
+    cairn(cluster, "sync", directory, "app/")
+    assert "expire" not in client.get("app/log").json
 
 
 def test_a_lock_with_the_name_of_a_deleted_value(make_cluster):

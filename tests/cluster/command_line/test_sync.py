@@ -118,13 +118,11 @@ def test_expiry_and_leases(cluster, name, directory):
     client.put(f"{name}/expiring", "x", ttl="1h")
     client.request("PUT", f"/v1/raw/?name={name}/folder/", b"")
     fill(directory, {"changed": b"y", "same": b"x", "expiring": b"y"})
-    assert b"keeps the lease" in done(cairn(ports, "sync", directory, name))
-    values = stored(ports, name)
-    assert values["changed"]["lease"] == f"{name}/lease" and "expire" in values["expiring"], values
+    assert b"loses the lease" in done(cairn(ports, "sync", directory, name))
     assert f"left out {name}/lease (is the lease of other values)".encode() in done(
         cairn(ports, "sync", directory, name, "--prune"))
-    assert {rest: value.get("lease") for rest, value in stored(ports, name).items()} == dict.fromkeys(
-        ("changed", "same"), f"{name}/lease") | dict.fromkeys(("lease", "expiring", "folder/"))
+    temporary = {rest: "lease" in value or "expire" in value for rest, value in stored(ports, name).items()}
+    assert temporary == {"lease": True} | dict.fromkeys(("changed", "same", "expiring", "folder/"), False)
 
 
 def test_locks_and_leases_are_left_out(cluster, name, directory):

@@ -1,0 +1,56 @@
+"""`cairn diff`, and a copy that applies what was reviewed."""
+import json
+import pathlib
+
+from commands import cairn, done, ports_of, refused
+from plan_commands import each_planner
+from plans import comment_of, contents, ready, write
+
+
+def test_two_folders(cluster, name):
+    client, ports, (a, b) = ready(cluster), ports_of(cluster), (f"{name}/{folder}" for folder in "ab")
+    write(client, {f"{a}/same": "1", f"{b}/same": "1"})
+    client.put(f"{a}/lock", "", ttl="1h", create=True)
+    assert done(cairn(ports, "diff", a, b)) == b""
+    write(client, {f"{a}/gone": "", f"{a}/pool": "20", f"{b}/pool": "30", f"{b}/new": "", f"{a}/log": "info", f"{a}x": ""})
+    client.put(f"{b}/log", "info", ttl="1h")
+    assert done(cairn(ports, "diff", a, b, "--keys-only"), 4).decode().replace(f"{b}/", "").splitlines() == [
+        "delete gone", "update log (gets an expiry)", "create new", "update pool"]
+    assert b"- 20\n" in done(cairn(ports, "diff", f"{a}/", f"{b}/"), 4)
+    assert json.loads(done(cairn(ports, "diff", a, b, "--json"), 4).splitlines()[0]) == {"change": "delete", "name": f"{b}/gone"}
+    refused(cairn(ports, "diff", f"{a}1", f"{b}1"), "no values", status=3)
+    for wrong in ((a,), (a, ""), (a, b, "--at", "1")):
+        assert cairn(ports, "diff", *wrong).returncode == 2
+
+
+def test_a_folder_and_its_past(cluster, name):
+    client, ports = ready(cluster), ports_of(cluster)
+    then = str(write(client, {f"{name}/pool": "20"}))
+    assert done(cairn(ports, "diff", name, "--at", then)) == b""
+    write(client, {f"{name}/pool": "30"})
+    assert done(cairn(ports, "diff", name, "--at", then), 4).split() == f"update {name}/pool - 20 + 30".encode().split()
+
+
+def test_a_copy_applies_what_was_reviewed(cluster, name):
+    client = ready(cluster)
+    for planner, ports in each_planner(cluster):
+        a, b = (f"{name}/{planner}/{folder}/" for folder in "ab")
+        write(client, {a + "pool": "20", b + "extra": ""})
+        words = ("copy", a, b, "--prune")
+        summary = json.loads(done(cairn(ports_of(cluster), *words, "--dry-run", "--json")).splitlines()[-1])
+        write(client, {a + "pool": "unreviewed"})
+        assert cairn(ports, *words, "--planned-at", str(summary["planned_at"])).returncode == 4
+        assert contents(client, b) == {"extra": ""}
+        planned_at = done(cairn(ports_of(cluster), *words, "--dry-run")).partition(b"--planned-at ")[2].split()[0]
+        write(client, {a + "later": "", b + "stays": ""})
+        assert cairn(ports, *words, "--planned-at", planned_at).returncode == 0
+        assert contents(client, b) == {"pool": "unreviewed", "stays": ""}
+
+
+def test_an_edit_takes_a_comment(cluster, name, directory):
+    client, editor = ready(cluster), pathlib.Path(directory, "editor")
+    editor.write_text('#!/bin/sh\necho line >> "$1"\n', encoding="ascii")
+    editor.chmod(0o700)
+    for comment in ("created", "changed"):
+        done(cairn(ports_of(cluster), "edit", name, "-m", comment, environment={"EDITOR": str(editor)}))
+        assert comment_of(client, name) == comment
