@@ -4,7 +4,8 @@ import json
 
 import cluster as harness
 import etcd
-from commands import cairn, done, ports_of, refused
+from commands import cairn, done, ports_of
+from folders import refused
 from plans import carry_out, changes_at, transact
 from stores import eventually, expect
 from stream_socket import Socket

@@ -2,9 +2,15 @@
 import json
 import pathlib
 
-from commands import cairn, done, ports_of, refused
+from commands import cairn, done, ports_of
+from folders import refused
 from plan_commands import each_planner
 from plans import comment_of, contents, ready, write
+
+
+def differences(result):
+    assert (result.returncode, result.stderr) == (4, b""), result
+    return result.stdout
 
 
 def test_two_folders(cluster, name):
@@ -14,10 +20,10 @@ def test_two_folders(cluster, name):
     assert done(cairn(ports, "diff", a, b)) == b""
     write(client, {f"{a}/gone": "", f"{a}/pool": "20", f"{b}/pool": "30", f"{b}/new": "", f"{a}/log": "info", f"{a}x": ""})
     client.put(f"{b}/log", "info", ttl="1h")
-    assert done(cairn(ports, "diff", a, b, "--keys-only"), 4).decode().replace(f"{b}/", "").splitlines() == [
+    assert differences(cairn(ports, "diff", a, b, "--keys-only")).decode().replace(f"{b}/", "").splitlines() == [
         "delete gone", "update log (gets an expiry)", "create new", "update pool"]
-    assert b"- 20\n" in done(cairn(ports, "diff", f"{a}/", f"{b}/"), 4)
-    assert json.loads(done(cairn(ports, "diff", a, b, "--json"), 4).splitlines()[0]) == {"change": "delete", "name": f"{b}/gone"}
+    assert b"- 20\n" in differences(cairn(ports, "diff", f"{a}/", f"{b}/"))
+    assert json.loads(differences(cairn(ports, "diff", a, b, "--json")).splitlines()[0]) == {"change": "delete", "name": f"{b}/gone"}
     refused(cairn(ports, "diff", f"{a}1", f"{b}1"), "no values", status=3)
     for wrong in ((a,), (a, ""), (a, b, "--at", "1")):
         assert cairn(ports, "diff", *wrong).returncode == 2
@@ -28,7 +34,7 @@ def test_a_folder_and_its_past(cluster, name):
     then = str(write(client, {f"{name}/pool": "20"}))
     assert done(cairn(ports, "diff", name, "--at", then)) == b""
     write(client, {f"{name}/pool": "30"})
-    assert done(cairn(ports, "diff", name, "--at", then), 4).split() == f"update {name}/pool - 20 + 30".encode().split()
+    assert differences(cairn(ports, "diff", name, "--at", then)).split() == f"update {name}/pool - 20 + 30".encode().split()
 
 
 def test_a_copy_applies_what_was_reviewed(cluster, name):
