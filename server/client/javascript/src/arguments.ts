@@ -64,6 +64,12 @@ export const an_index: Rule = {
   accepts: (given) => Number.isSafeInteger(given) && (given as number) > 0,
 };
 
+/** A larger number may already have been rounded. */
+export const an_amount: Rule = {
+  expected: "a safe integer or a bigint of 64 bits",
+  accepts: (given) => Number.isSafeInteger(given) || (typeof given === "bigint" && BigInt.asIntN(64, given) === given),
+};
+
 export const a_store_name: Rule = {
   expected: "up to 63 lower-case letters, digits and inner hyphens",
   accepts: (given) => typeof given === "string" && /^(?!-)[a-z\d-]{0,62}[a-z\d]$/.test(given),

@@ -101,7 +101,7 @@ export interface Written {
 /** What an operation of a transaction did: see "Transactions" in the HTTP API. */
 export interface OperationResult extends Expiry, ValueMarks {
   index?: number;
-  /** Of a get; null: the value doesn't exist. */
+  /** Of a get; null: the value doesn't exist. Of an add: the sum in decimal. */
   value?: Bytes | null;
   deleted?: boolean;
   previous?: { value: Bytes; index: number };

@@ -1,14 +1,15 @@
 // The whole client. The dashboard needs neither folders nor locks, and plans only later, so it loads only the base class.
 import { a_function, a_moment, a_name, a_string, check, checkedOptions } from "./arguments.js";
 import { BaseClient, type TransactionResult } from "./client.js";
+import { add, type Added, type AddOptions } from "./counters.js";
 import { FollowedFolder, type Folder, type OnChange } from "./folder.js";
 import { elect, lock, type ElectOptions, type HeldLock, type LockOptions, type Work } from "./lock.js";
 import { binaryOf } from "./names.js";
 import type { CallOptions, ConnectOptions } from "./nodes.js";
 import { call_rules, checkedDeleteOptions, checkedOperations, elect_rules, lock_rules, type DeleteOptions, type WriteOptions } from "./options.js";
-import { copy_rules, plan_rules, revert_rules, some_indexes } from "./plan_options.js";
-import { sendPlan, type CopyOptions, type Indexes, type Plan, type RevertOptions, type UndoOptions } from "./plans.js";
-import type { Operation, TransactionOptions } from "./requests.js";
+import { checkedSettings, copy_rules, plan_rules, revert_rules, some_indexes, sync_rules } from "./plan_options.js";
+import { sendPlan, type CopyOptions, type Indexes, type Plan, type RevertOptions, type Settings, type SyncOptions, type UndoOptions } from "./plans.js";
+import type { Amount, Operation, TransactionOptions } from "./requests.js";
 import type { Value } from "./values.js";
 
 export class Client extends BaseClient {
@@ -51,6 +52,16 @@ export class Client extends BaseClient {
     return deletion;
   }
 
+  /**
+   * Adds to a counter, and returns the sum in the type of `by`. A missing value counts as 0. With a number, a sum beyond the
+   * safe integers fails with status 412 and changes nothing.
+   */
+  add(name: string, by?: number, given?: AddOptions): Promise<Added>;
+  add(name: string, by: bigint, given?: AddOptions<Amount>): Promise<Added<bigint>>;
+  add(name: string, by: Amount = 1, given: AddOptions<Amount> = {}): Promise<Added<Amount>> {
+    return add(this.nodes, name, by, given);
+  }
+
   /** Takes back the writes at these indexes, in one transaction. A newer change of one of their values is a conflict. */
   async undo(indexes: Indexes | readonly Indexes[], given: UndoOptions = {}): Promise<Plan> {
     check("undo()", "the indexes", indexes, some_indexes);
@@ -78,6 +89,12 @@ export class Client extends BaseClient {
     check(`${action}()`, "the source", from, a_name);
     check(`${action}()`, "the target", to, a_name);
     return sendPlan(this.nodes, { action, from, to, ...checkedOptions(`${action}()`, given, copy_rules) });
+  }
+
+  /** Makes the folder `prefix` have these values, in one transaction. It writes only those that differ. */
+  async sync(prefix: string, values: Settings, given: SyncOptions = {}): Promise<Plan> {
+    check("sync()", "the prefix", prefix, a_name);
+    return sendPlan(this.nodes, { action: "sync", prefix, values: checkedSettings(values), ...checkedOptions("sync()", given, sync_rules) });
   }
 
   /**

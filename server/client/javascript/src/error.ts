@@ -76,7 +76,8 @@ export interface ErrorDetails {
 }
 
 /** The body of an error response (RFC 9457). */
-interface Problem {
+export interface Problem {
+  status?: number;
   detail?: string;
   title?: string;
   code?: string;
@@ -96,20 +97,25 @@ function addressHint({ status, url, redirected }: Response, { reason }: Problem)
 
 /** The error that a response describes. */
 export async function errorOf(response: Response): Promise<CairnError> {
-  const { status } = response;
   let problem: Problem = {};
   try {
     problem = (parseJson(await response.text()) as Problem | null) ?? {};
   } catch {
     // A proxy sent something else. The status has to do.
   }
-  return new CairnError((problem.detail || problem.title || `HTTP status ${status}`) + addressHint(response, problem), {
+  const retry_after = Number(response.headers.get("Retry-After")) || undefined;
+  return errorOfProblem({ ...problem, status: response.status }, addressHint(response, problem), retry_after);
+}
+
+export function errorOfProblem(problem: Problem, hint = "", retry_after?: number): CairnError {
+  const { status } = problem;
+  return new CairnError((problem.detail || problem.title || `HTTP status ${status}`) + hint, {
     status,
     code: problem.code ?? "INTERNAL",
     reason: problem.reason,
     outcome: problem.outcome,
     currentIndex: problem.current_index,
-    retryAfter: Number(response.headers.get("Retry-After")) || undefined,
+    retryAfter: retry_after,
     failed: problem.failed?.map(({ operation, name, current_index }) => ({
       operation,
       name,

@@ -105,7 +105,7 @@ function patienceFor({ path }: Request, repeat: Repeat, attempt_ms: number, left
 
 /** Only writes of values support a key. */
 export function hasIdempotencyKey({ path, headers = {} }: Request): boolean {
-  return /^\/v1\/(values|raw|txn|undo|revert|copy|rename)\b/.test(path) && Object.keys(headers).some((name) => name.toLowerCase() === "idempotency-key");
+  return /^\/v1\/(values|raw|txn|undo|revert|copy|rename|sync)\b/.test(path) && Object.keys(headers).some((name) => name.toLowerCase() === "idempotency-key");
 }
 
 /** The pause after a round, counted from 0, in which no node could answer. */

@@ -10,6 +10,7 @@ import {
   a_string,
   a_text,
   a_value,
+  an_amount,
   an_array,
   an_index,
   an_object,
@@ -55,6 +56,7 @@ const put_rules = {
   type: oneOf("string", "other"),
 };
 export const set_rules = { ...put_rules, index: either(an_index, oneOf("*")), ...write_rules };
+export const counter_rules = { min: an_amount, max: an_amount, ttl: a_duration };
 export const watch_rules = { prefix: a_boolean, onSynced: a_function, onConnection: a_function, ...call_rules };
 export const events_rules = { cursor: a_string, cluster: a_string, ...watch_rules };
 export const elect_rules = { ttl: a_duration, ...call_rules };
@@ -93,14 +95,16 @@ const operation_rules: Record<string, Record<string, Rule>> = {
   check: { name: a_name, index: either(an_index, oneOf(0)) },
   get: { name: a_name },
   move: { from: a_name, to: a_name, index: an_index },
+  add: { name: a_name, by: an_amount, ...counter_rules },
 };
-const kind_rules = { put: an_object, delete: an_object, check: an_object, get: an_object, move: an_object };
+const kind_rules = { put: an_object, delete: an_object, check: an_object, get: an_object, move: an_object, add: an_object };
+const kinds = Object.keys(kind_rules).join(", ");
 
 function checkedOperation(given: unknown, position: number): Operation {
   const at = `txn(), operation ${position}`;
   check("txn()", `operation ${position}`, given, an_object);
   const [first, ...others] = Object.entries(checkedOptions(at, given as Record<string, Members>, kind_rules));
-  if (!first || others.length > 0) throw new ArgumentError(`${at}: give exactly one of put, delete, check, get and move`);
+  if (!first || others.length > 0) throw new ArgumentError(`${at}: give exactly one of ${kinds}`);
   const [kind, content] = first;
   const where = `${at} (${kind})`;
   const rules = operation_rules[kind] ?? {};

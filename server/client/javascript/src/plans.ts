@@ -1,12 +1,12 @@
-// Undo, revert, copy and rename. The node plans them; this sends the request, and follows the pages of a dry run.
+// Undo, revert, copy, rename and sync. The node plans them; this sends the request, and follows the pages of a dry run.
 import { momentText, type Moment } from "./changes.js";
-import type { Conflict } from "./error.js";
+import { errorOfProblem, type CairnError, type Conflict, type Problem } from "./error.js";
 import { binaryOf, isText, nameOf } from "./names.js";
 import type { CallOptions, Nodes } from "./nodes.js";
 import { jsonRequest, type Commented } from "./requests.js";
 import { objectWith } from "./responses.js";
-import { attributesOf, decodeValue, withMarks } from "./values.js";
-import type { Bytes, ChangeMarks, Expiry, JsonBytes, JsonMarks, ValueMarks } from "./values.js";
+import { attributesOf, decodeValue, encodeValue, withMarks } from "./values.js";
+import type { Bytes, ChangeMarks, Expiry, JsonBytes, JsonMarks, ValueMarks, ValueType } from "./values.js";
 
 export interface PlanOptions extends CallOptions, Commented {
   /** Writes nothing, and returns each entry with its content. */
@@ -38,12 +38,28 @@ export interface CopyOptions extends PlanOptions {
   prune?: boolean | undefined;
 }
 
+export interface SyncOptions extends PlanOptions {
+  /** False: only creates missing values. */
+  overwrite?: boolean | undefined;
+  /** Deletes all other values of the folder. */
+  prune?: boolean | undefined;
+  /** Allows `prune` without values, which deletes the whole folder. */
+  allowEmpty?: boolean | undefined;
+}
+
+/** A value of a sync. The node records whether it is a string, unless it is bytes or has its own `type`. */
+export type Setting = Bytes | number | bigint | boolean | { value: Bytes; type?: ValueType | undefined };
+
+/** By their names without the prefix. */
+export type Settings = Readonly<Record<string, Setting>> | ReadonlyMap<string, Setting>;
+
 /** An index, or a range such as "14-17". */
 export type Indexes = number | string;
 
 export type PlanRequest =
   | ({ action: "undo"; indexes: readonly Indexes[] } & UndoOptions)
   | ({ action: "revert" } & RevertOptions)
+  | ({ action: "sync"; prefix: string; values: readonly (readonly [string, Setting])[] } & SyncOptions)
   | ({ action: "copy" | "rename"; from: string; to: string } & CopyOptions);
 
 /** Only a dry run has `value`, `expire`, `lease`, `lock`, `valueType`, `previous` and `sourceIndex`. */
@@ -84,6 +100,8 @@ export interface Plan {
   to?: number;
   /** The lists are incomplete. */
   truncated?: boolean;
+  /** Only in a dry run: the error that applying the plan would get for rights, a quota or its size. */
+  refusal?: CairnError;
 }
 
 interface WireEntry extends JsonBytes, JsonMarks {
@@ -93,7 +111,13 @@ interface WireEntry extends JsonBytes, JsonMarks {
   source_index?: number;
 }
 
-type WirePlan = Omit<Plan, "changes" | "skipped" | "conflicts"> & { changes: WireEntry[]; skipped?: WireEntry[]; conflicts?: WireEntry[]; next?: string };
+interface WirePlan extends Omit<Plan, "changes" | "skipped" | "conflicts" | "refusal"> {
+  changes: WireEntry[];
+  skipped?: WireEntry[];
+  conflicts?: WireEntry[];
+  next?: string;
+  refusal?: Problem;
+}
 
 const base64Of = (name: string) => btoa(binaryOf(name));
 
@@ -101,7 +125,20 @@ function nameMember(member: string, name: string | undefined): object {
   return name === undefined || isText(name) ? { [member]: name } : { [`${member}_base64`]: base64Of(name) };
 }
 
+function encodeSetting(setting: Setting): unknown {
+  if (typeof setting === "bigint") return { value: String(setting), type: "other" };
+  if (typeof setting !== "object") return setting;
+  return "value" in setting ? { ...encodeValue(setting.value), type: setting.type } : encodeValue(setting);
+}
+
+function syncMembers({ prefix, values, overwrite, prune, allowEmpty }: PlanRequest & { action: "sync" }): object {
+  const texts = values.filter(([name]) => isText(name)).map(([name, setting]) => [name, encodeSetting(setting)]);
+  const others = values.filter(([name]) => !isText(name)).map(([name, setting]) => [base64Of(name), encodeSetting(setting)]);
+  return { prefix, values: Object.fromEntries(texts), values_base64: Object.fromEntries(others), overwrite, prune, allow_empty: allowEmpty };
+}
+
 function ownMembers(request: PlanRequest): object {
+  if (request.action === "sync") return syncMembers(request);
   if (request.action === "undo") return { indexes: request.indexes };
   if (request.action !== "revert") return { from: request.from, to: request.to, overwrite: request.overwrite, prune: request.prune };
   const { prefix, name, all, to } = request;
@@ -144,8 +181,9 @@ export async function* planPages(nodes: Nodes, request: PlanRequest): AsyncGener
   while (true) {
     const sent = jsonRequest("POST", `/v1/${action}`, { ...body, ...position });
     const response = await nodes.ask(sent, dryRun ? "harmless" : "keyed", { signal, timeout }, objectWith("changes"));
-    const { changes, skipped = [], conflicts = [], next, ...rest } = response as WirePlan;
-    yield { ...rest, changes: changes.map(entryOf<PlannedChange>), skipped: skipped.map(entryOf<Skipped>), conflicts: conflicts.map(entryOf<Conflict & PlanEntry>) };
+    const { changes, skipped = [], conflicts = [], next, refusal, ...rest } = response as WirePlan;
+    const lists = { changes: changes.map(entryOf<PlannedChange>), skipped: skipped.map(entryOf<Skipped>), conflicts: conflicts.map(entryOf<Conflict & PlanEntry>) };
+    yield { ...rest, ...lists, ...(refusal && { refusal: errorOfProblem(refusal) }) };
     if (next === undefined) return;
     position = { planned_at: rest.index, ...(action === "revert" && { to: rest.to }), ...nameMember("after", next) };
   }

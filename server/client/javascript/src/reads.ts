@@ -20,7 +20,7 @@ export function onlyReads({ method, path, body = "" }: Request): boolean {
   if (method !== "POST") return ["GET", "HEAD", "OPTIONS"].includes(method);
   const [route = ""] = path.split("?");
   if (route.startsWith("/ofrep/")) return true;
-  const members = /^\/v1\/(values\/|(txn|undo|revert|copy|rename)$)/.test(route) ? parsed(body) : undefined;
+  const members = /^\/v1\/(values\/|(txn|undo|revert|copy|rename|sync)$)/.test(route) ? parsed(body) : undefined;
   if (!isObject(members)) return false;
   if (route.startsWith("/v1/values/")) return Object.keys(members).join() === "get";
   return route === "/v1/txn" ? Array.isArray(members.operations) && members.operations.every(isReadOperation) : members.dry_run === true;

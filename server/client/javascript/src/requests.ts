@@ -37,6 +37,16 @@ export interface SetOptions {
   type?: ValueType | undefined;
 }
 
+export type Amount = number | bigint;
+
+export interface CounterOptions<Limit extends Amount = Amount> {
+  /** The add fails with status 412 if the sum would be below `min` or above `max`. */
+  min?: Limit | undefined;
+  max?: Limit | undefined;
+  /** Applies only if the add creates the value. */
+  ttl?: string | undefined;
+}
+
 /** linearizable (default): the latest value. local: what the node knows, which may be old. */
 export type Consistency = "linearizable" | "lease" | "local";
 
@@ -46,6 +56,8 @@ export type Operation =
   /** Index 0: the value doesn't exist. */
   | { check: { name: string; index: number } }
   | { get: { name: string } }
+  /** `by` is 1 by default. */
+  | { add: { name: string; by?: Amount | undefined } & CounterOptions }
   /** `to` must not exist, or else must have `index`. */
   | { move: { from: string; to: string; index?: number | undefined } };
 
@@ -112,6 +124,11 @@ export function renewRequest(name: string, ttl: string, index: number, comment?:
   return withCondition(jsonRequest("PATCH", namePath("/v1/values/", name), { ttl, comment: comment || undefined }), index);
 }
 
+/** The limits are strings, because JSON.stringify() rejects a bigint. */
+export function counterMembers({ min, max, ttl }: CounterOptions): object {
+  return { min: min?.toString(), max: max?.toString(), ttl };
+}
+
 export function deleteRequest(name: string, index?: number, comment?: string): Request {
   return withCondition({ method: "DELETE", path: withQuery(namePath("/v1/values/", name), { comment: comment || undefined }) }, index);
 }
@@ -127,6 +144,7 @@ export function transactionRequest(operations: readonly Operation[], { comment, 
       return { put: { name, ...encodeValue(value), prev_index: index, create, ...putMembers(operation.put) } };
     }
     if ("delete" in operation) return { delete: { name: operation.delete.name, prev_index: operation.delete.index } };
+    if ("add" in operation) return { add: { name: operation.add.name, by: String(operation.add.by ?? 1), ...counterMembers(operation.add) } };
     if (!("move" in operation)) return operation;
     const { from, to, index } = operation.move;
     return { move: { from, to, prev_index: index } };

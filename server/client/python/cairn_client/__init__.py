@@ -9,8 +9,8 @@ from ._errors import CairnError, ConflictError, LockLostError, UnavailableError
 from ._folder import Folder
 from ._lock import Lock
 from ._stream import Stream
-from ._values import Change, Plan, PlanEntry, TransactionResult, Value, Written
+from ._values import Added, Change, Plan, PlanEntry, TransactionResult, Value, Written
 
-__all__ = ["AsyncClient", "AsyncFolder", "AsyncLock", "AsyncStream", "CairnError", "Change", "Client", "ConflictError",
-           "Folder", "Lock", "LockLostError", "Plan", "PlanEntry", "Stream", "TransactionResult", "UnavailableError",
-           "Value", "Written", "connect", "connect_async"]
+__all__ = ["Added", "AsyncClient", "AsyncFolder", "AsyncLock", "AsyncStream", "CairnError", "Change", "Client",
+           "ConflictError", "Folder", "Lock", "LockLostError", "Plan", "PlanEntry", "Stream", "TransactionResult",
+           "UnavailableError", "Value", "Written", "connect", "connect_async"]

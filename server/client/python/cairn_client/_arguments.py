@@ -23,7 +23,7 @@ _UNFIT_FOR_PATH = re.compile(r"[\x00-\x1f\x7f-\x9f\udc80-\udcff]|(^|/)\.{0,2}(/|
 _OPERATIONS: dict[str, tuple[list[str], list[str]]] = {
     "put": (["name", "value"], ["ttl", "lease", "keep_expiry", "create", "index", "lock", "type"]),
     "delete": (["name"], ["index"]), "check": (["name", "index"], []), "get": (["name"], []),
-    "move": (["from", "to"], ["index"])}
+    "move": (["from", "to"], ["index"]), "add": (["name"], ["by", "min", "max", "ttl"])}
 
 
 def check_type(what: str, given: object, *types: type) -> None:
@@ -133,6 +133,23 @@ def put_body(value: str | bytes, ttl: Duration | None = None, lease: Name | None
     return body | flag_members(keep_expiry=keep_expiry, create=create)
 
 
+def add_body(by_field: str, by: int = 1, min: int | None = None, max: int | None = None,
+             ttl: Duration | None = None) -> Json:
+    limits = {field: limit for field, limit in (("min", min), ("max", max)) if limit is not None}
+    for what, number in ({"by": by} | limits).items():
+        check_type(what, number, int)
+        if not -2**63 <= number < 2**63:
+            raise ValueError(f"{what} must fit into 64 bits, not {number}")
+    return {by_field: by, **limits} | ({} if ttl is None else {"ttl": duration_text(seconds_of("ttl", ttl))})
+
+
+def key_header(key: str) -> dict[str, str]:
+    check_type("idempotency_key", key, str)
+    if not re.fullmatch("[!-~]+", key):
+        raise ValueError("idempotency_key must be printable ASCII without spaces, and must not be empty")
+    return {"Idempotency-Key": key}
+
+
 def encode_operation(operation: Mapping[str, Mapping[str, Any]]) -> Json:
     check_type("each operation", operation, Mapping)
     if len(operation) != 1 or not operation.keys() <= _OPERATIONS.keys():
@@ -145,7 +162,9 @@ def encode_operation(operation: Mapping[str, Mapping[str, Any]]) -> Json:
     body: Json = {}
     for field in ("from", "to") if kind == "move" else ("name",):
         body |= bytes_member(field, fields.pop(field))
-    if kind == "check":
+    if kind == "add":
+        body |= add_body("by", **fields)
+    elif kind == "check":
         body["index"] = _index(fields["index"], 0)
     elif "index" in fields:
         body["prev_index"] = _index(fields.pop("index"))

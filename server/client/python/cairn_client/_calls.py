@@ -4,14 +4,15 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ._arguments import (Consistency, Duration, Moment, Name, bytes_member, bytes_of, check_type, comment_member,
-                         duration_text, encode_operation, flag_members, if_match, moment_text, name_path, put_body,
-                         seconds_of, with_query)
+from ._arguments import (Consistency, Duration, Moment, Name, add_body, bytes_member, bytes_of, check_type, comment_member,
+                         duration_text, encode_operation, flag_members, if_match, key_header, moment_text, name_path,
+                         put_body, seconds_of, with_query)
 from ._errors import CairnError, is_missing
 from ._nodes import Nodes, new_key
-from ._plans import Indexes, copy_members, encode_indexes, plan_options, request_plan
+from ._plans import Indexes, Settings, copy_members, encode_indexes, plan_options, request_plan, sync_members
 from ._tenure import Tenure
-from ._values import Json, Plan, TransactionResult, Value, ValueType, Written, decode_name, result_of, value_of
+from ._values import (Added, Json, Plan, TransactionResult, Value, ValueType, Written, added_of, decode_name, result_of,
+                      value_of)
 
 
 def _only_reads(path: str, body: Json | bytes | None) -> bool:
@@ -19,7 +20,7 @@ def _only_reads(path: str, body: Json | bytes | None) -> bool:
     route = path.partition("?")[0]
     if route.startswith("/ofrep/"):
         return True
-    if route not in ("/v1/txn", "/v1/undo", "/v1/revert", "/v1/copy", "/v1/rename") and not route.startswith("/v1/values/"):
+    if not re.fullmatch("/v1/(txn|undo|revert|copy|rename|sync)", route) and not route.startswith("/v1/values/"):
         return False
     try:
         members = json.loads(body) if isinstance(body, bytes) else body
@@ -74,6 +75,17 @@ class Calls:
         check_type("index", index, int)
         body = {"ttl": duration_text(seconds_of("ttl", ttl))} | comment_member(comment)
         await self._nodes.call("PATCH", name_path("values", name), timeout, body, if_match(index))
+
+    async def add(self, name: Name, by: int = 1, *, min: int | None = None, max: int | None = None,
+                  ttl: Duration | None = None, comment: str | None = None, idempotency_key: str | None = None,
+                  timeout: Duration | None = None) -> Added:
+        """Adds to a counter; a missing value counts as 0. Raises ConflictError if the sum would be beyond `min` or `max`.
+
+        `ttl` applies only if the add creates the value. `idempotency_key` makes your own repetition of the call count once.
+        """
+        body = add_body("add", by, min, max, ttl) | comment_member(comment)
+        key = new_key() if idempotency_key is None else key_header(idempotency_key)
+        return added_of(await self._nodes.call("PATCH", name_path("values", name), timeout, body, key, name=name))
 
     async def delete(self, name: Name, *, index: int | None = None, comment: str | None = None,
                      timeout: Duration | None = None) -> Value | None:
@@ -142,6 +154,15 @@ class Calls:
         """Like copy(), but also deletes the source. Without `overwrite`, a target that differs raises ConflictError."""
         body = plan_options(dry_run, names, planned_at, skip_conflicts, restore_ttls, comment)
         return await request_plan(self._nodes, "rename", body | copy_members(source, target, overwrite, prune), timeout)
+
+    async def sync(self, prefix: Name, values: Settings, *, overwrite: bool = True, prune: bool = False,
+                   allow_empty: bool = False, dry_run: bool = False, names: Iterable[Name] | None = None,
+                   planned_at: int | None = None, skip_conflicts: bool = False, restore_ttls: bool = True,
+                   comment: str | None = None, timeout: Duration | None = None) -> Plan:
+        """Makes a folder have these values, whose names lack the prefix. `prune` deletes all others."""
+        body = plan_options(dry_run, names, planned_at, skip_conflicts, restore_ttls, comment)
+        body |= sync_members(prefix, values, overwrite, prune, allow_empty)
+        return await request_plan(self._nodes, "sync", body, timeout)
 
     async def request(self, method: str, path: str, body: Json | bytes | None = None, *,
                       headers: Mapping[str, str] | None = None, timeout: Duration | None = None) -> Any:

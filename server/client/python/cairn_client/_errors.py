@@ -44,6 +44,10 @@ def error_of(status: int, body: bytes) -> CairnError:
         problem = parse_json(body)
     except ValueError:
         problem = {}  # a proxy's error page
+    return error_of_problem(status, problem)
+
+
+def error_of_problem(status: int, problem: Json) -> CairnError:
     code = problem.get("code", "INTERNAL")
     is_temporary = status in (408, 429, 500, 502, 503, 504, 507) and code != "QUOTA_EXCEEDED"
     is_conflict = status == 412 or problem.get("reason") == "conflicting_changes"

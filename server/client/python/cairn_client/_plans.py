@@ -1,11 +1,17 @@
-"""Requests an undo, a revert, a copy or a rename. The node makes the plan."""
-from collections.abc import Iterable
+"""Requests an undo, a revert, a copy, a rename or a sync. The node makes the plan."""
+import math
+from collections.abc import Iterable, Mapping
+from typing import Any
 
-from ._arguments import Duration, Name, bytes_member, check_type, comment_member, flag_members
+from ._arguments import Duration, Name, bytes_member, check_type, comment_member, flag_members, put_body
+from ._errors import error_of_problem
 from ._nodes import Nodes, new_key
 from ._values import Json, Plan, plan_of
 
 Indexes = int | range | str | Iterable[int | range | str]
+Setting = str | bytes | int | float | bool | Mapping[str, str | bytes]
+# A mapping is invariant in its keys.
+Settings = Mapping[str, Setting] | Mapping[bytes, Setting] | Mapping[Name, Setting]
 
 
 def encode_indexes(indexes: Indexes) -> list[int | str]:
@@ -24,6 +30,33 @@ def encode_indexes(indexes: Indexes) -> list[int | str]:
 
 def copy_members(source: Name, target: Name, overwrite: bool, prune: bool) -> Json:
     return bytes_member("from", source) | bytes_member("to", target) | flag_members(overwrite=overwrite, prune=prune)
+
+
+def _encode_setting(name: Name, setting: Any) -> object:
+    what = f"the setting {name!r}"
+    check_type(what, setting, str, bytes, int, float, bool, Mapping)
+    if isinstance(setting, Mapping):
+        if not {"value"} <= setting.keys() <= {"value", "type"}:
+            raise TypeError(f"{what} needs the key 'value' and may have 'type'; for a folder, use names such as 'db/host'")
+        return put_body(**setting)
+    if isinstance(setting, float) and not math.isfinite(setting):
+        raise ValueError(f"{what} must be finite, not {setting}")
+    if not isinstance(setting, (str, bytes)):
+        return setting
+    body = put_body(setting)
+    # The node records the type only of a plain string.
+    return body.get("value", body) if isinstance(setting, str) else body
+
+
+def sync_members(prefix: Name, values: Settings, overwrite: bool, prune: bool, allow_empty: bool) -> Json:
+    check_type("values", values, Mapping)
+    check_type("overwrite", overwrite, bool)
+    body: Json = {"values": {}, "overwrite": overwrite}
+    for name, setting in values.items():
+        check_type("each name", name, str, bytes)
+        ((field, key),) = bytes_member("values", name).items()
+        body.setdefault(field, {})[key] = _encode_setting(name, setting)
+    return body | bytes_member("prefix", prefix) | flag_members(prune=prune, allow_empty=allow_empty)
 
 
 def plan_options(dry_run: bool, names: Iterable[Name] | None, planned_at: int | None, skip_conflicts: bool,
@@ -55,4 +88,5 @@ async def request_plan(nodes: Nodes, route: str, body: Json, timeout: Duration |
     body = body | {"planned_at": pages[0]["index"]} | ({"to": pages[0]["to"]} if route == "revert" else {})
     while after := {f"after{end}": pages[-1][f"next{end}"] for end in ("", "_base64") if f"next{end}" in pages[-1]}:
         pages.append(await nodes.call("POST", path, timeout, body | after, is_read=True))
-    return plan_of(pages)
+    refusal = pages[0].get("refusal")
+    return plan_of(pages, error_of_problem(refusal["status"], refusal) if refusal else None)

@@ -3,7 +3,10 @@ import base64
 import json
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
+
+if TYPE_CHECKING:
+    from ._errors import CairnError
 
 Json = dict[str, Any]
 ValueType = Literal["string", "other"]
@@ -65,8 +68,18 @@ class Written:
 
 
 @dataclass(frozen=True, slots=True)
+class Added:
+    """The result of an add. `value` is the sum."""
+    value: int
+    index: int
+
+
+@dataclass(frozen=True, slots=True)
 class TransactionResult:
-    """`results` has a Value or None for each get, an index for a put or move, a bool for a delete, and None for checks."""
+    """`results` has a Value or None for each get, an index for a put or move, a bool for a delete, and None for checks.
+
+    For an add, it has an Added.
+    """
     index: int
     results: list[Any]
 
@@ -101,9 +114,10 @@ class PlanEntry:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The result of undo(), revert(), copy() or rename().
+    """The result of undo(), revert(), copy(), rename() or sync().
 
     `index` is that of the transaction, or None if nothing had to be written. In a dry run, it is the moment of the plan.
+    `refusal` is the error that applying a dry run would get for rights, a quota or its size.
     """
     index: int | None
     changes: list[PlanEntry]
@@ -112,6 +126,7 @@ class Plan:
     unchanged: int
     to: int | None = None
     truncated: bool = False
+    refusal: "CairnError | None" = None
 
 
 def parse_json(text: bytes) -> Json:
@@ -170,14 +185,20 @@ def entry_of(item: Json) -> PlanEntry:
                      item.get("comment"), **_marks_of(item))
 
 
-def plan_of(pages: list[Json]) -> Plan:
+def plan_of(pages: list[Json], refusal: "CairnError | None" = None) -> Plan:
     changes, skipped, conflicts = ([entry_of(item) for page in pages for item in page.get(field, ())]
                                    for field in ("changes", "skipped", "conflicts"))
     return Plan(pages[0].get("index"), changes, skipped, conflicts, sum(page["unchanged"] for page in pages),
-                pages[0].get("to"), pages[0].get("truncated", False))
+                pages[0].get("to"), pages[0].get("truncated", False), refusal)
 
 
-def result_of(operation: Json, result: Json) -> Value | int | None:
+def added_of(item: Json) -> Added:
+    return Added(int(item["value"]), item["index"])
+
+
+def result_of(operation: Json, result: Json) -> Value | Added | int | None:
+    if "add" in operation:
+        return added_of(result)
     if "get" in operation:
         return None if decode(result) is None else value_of(result, decode_name(operation["get"]))
     return result.get("deleted" if "delete" in operation else "index")
