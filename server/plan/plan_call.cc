@@ -102,7 +102,7 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
 }
 
 Problem PlanRun::with_lasting_cause(Problem problem) const {
-    return problem.code() == Code::overloaded && reads_.exceeds_memory()
+    return problem.detail == server::too_much_buffered && reads_.exceeds_memory()
                ? too_many_changes(call_.request,
                                   "The changes are too large for this node's memory.")
                : std::move(problem);

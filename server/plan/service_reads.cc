@@ -100,6 +100,14 @@ std::optional<Problem> ServiceReads::charge(std::size_t more_bytes) {
     return server::passing(Reason::overloaded, server::too_much_buffered);
 }
 
+// The plan's calls have their own charges, and the plan alone can use up the share that they need.
+bool ServiceReads::exceeds_memory() const {
+    const auto& pool = *charge_.account()->pool;
+    const std::size_t others_bytes = pool.balance.total() - charge_.bytes();
+    return wanted_bytes_ > pool.limits.bytes_max / 2 ||
+           (wanted_bytes_ > pool.limits.bytes_max / 8 && others_bytes < wanted_bytes_ / 2);
+}
+
 Value ServiceReads::value_of(const fsm::Value& value) const {
     const std::int64_t offset_ns = context_.receipt.served->utc_offset_ns;
     return {value.bytes,

@@ -30,10 +30,9 @@ class ServiceReads final : public Reads {
     }
     // Charges the held memory, and this much more. A step of the planner can call it too.
     [[nodiscard]] std::optional<Problem> charge(std::size_t more_bytes = 0);
-    // Whether the last charge is so large that the node would refuse it again, even if it is idle.
-    bool exceeds_memory() const {
-        return wanted_bytes_ > charge_.account()->pool->limits.bytes_max / 2;
-    }
+    // After a refusal for memory: whether the plan's own size is the cause, so that the node would
+    // refuse it again, even if it is idle.
+    bool exceeds_memory() const;
     // Like charge(), but it also returns a problem if the client has left or its time is over.
     [[nodiscard]] std::optional<Problem> check_limits(std::size_t more_bytes = 0);
 

@@ -6,8 +6,9 @@ import socket
 
 import cluster as harness
 import greedy
+from commands import cairn, done, ports_of
 from greedy import MIB
-from plans import numbered, ready, send, write
+from plans import carry_out, contents, numbered, ready, send, write
 from stores import expect
 
 MEMORY_BYTES = 256 * MIB
@@ -81,3 +82,17 @@ def test_a_small_node_lists_all_ordinary_names(make_cluster):
     assert len(expect(send(client, "copy", source="staging/", to="prod/"), 200).json["changes"]) == 10_000
     again = expect(send(client, "copy", source="staging/", to="prod/"), 200).json
     assert len(again["skipped"]) == 10_000 and "truncated" not in again
+
+
+def test_an_idle_node_never_asks_for_a_retry(make_cluster):
+    greedy.skip_with_sanitizer()
+    cluster = greedy.start_with_memory(make_cluster(1, start=False, etcd=True), MEMORY_BYTES)
+    client = ready(cluster)
+    for part in range(10):
+        write(client, numbered(f"a/{part}/", 1000, "x" * 860))
+    refusal = carry_out(client, "copy", source="a/", to="b/", dry_run=True).get("refusal")
+    copied = send(client, "copy", source="a/", to="b/")
+    assert (copied.status, copied.json.get("reason")) in ((200, None), (409, "too_many_changes")), copied
+    assert (refusal or {}).get("reason") == copied.json.get("reason")
+    done(cairn(ports_of(cluster), "copy", "a/", "b/"))
+    assert len(contents(client, "b/")) == 10_000
