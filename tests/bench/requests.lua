@@ -45,6 +45,9 @@ local make = {
   ["cairn put"] = function(key, value)
     return wrk.format("PUT", "/v1/values/" .. key, json, '{"value":"' .. value .. '"}')
   end,
+  ["cairn add"] = function(key)
+    return wrk.format("PATCH", "/v1/values/" .. key, json, '{"add":1}')
+  end,
   ["cairn get"] = function(key)
     return wrk.format("GET", "/v1/values/" .. key)
   end,

@@ -86,6 +86,12 @@ def test_compare(directory):
 
 
 @benchmark
+def test_counters(directory):
+    needs("wrk", "etcd")
+    check_figures(run("counters", directory, "--rounds 1"), "against puts", "against etcd's increments")
+
+
+@benchmark
 def test_etcd_api(directory):
     needs("etcd")
     output = run("etcd_api", directory, "--rounds 1 --seconds 0.2 --values 500 --stall-keys 1000",
