@@ -91,6 +91,7 @@ History with_repeated_writes(const Reference& reference, const History& history,
             again.client = ++id;
             again.outcome = HistoryOperation::Outcome::unknown;
             again.return_ns.reset();
+            again.sum.reset();
         }
     }
     return all;

@@ -16,7 +16,8 @@ OperationChoice draw_operation(const Swarm& swarm, Random& random) {
                                             {swarm.weight_lease, Kind::get},
                                             {swarm.weight_list, Kind::get},
                                             {swarm.weight_transaction, Kind::transaction},
-                                            {swarm.weight_etcd, Kind::transaction}};
+                                            {swarm.weight_etcd, Kind::transaction},
+                                            {swarm.weight_counter, Kind::transaction}};
     int total = 0;
     for (const auto& [weight, kind] : choices) {
         total += weight;
@@ -31,7 +32,8 @@ OperationChoice draw_operation(const Swarm& swarm, Random& random) {
                                    : i == 6 ? server::Consistency::lease
                                             : server::Consistency::linearizable,
                     .lists = i == 7,
-                    .uses_etcd = uses_etcd};
+                    .uses_etcd = uses_etcd,
+                    .uses_counters = i == 10};
         }
         drawn -= choices[i].first;
     }

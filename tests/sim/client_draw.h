@@ -18,6 +18,7 @@ struct OperationChoice {
     server::Consistency consistency = server::Consistency::linearizable;
     bool lists = false;
     bool uses_etcd = false;
+    bool uses_counters = false;
 };
 
 OperationChoice draw_operation(const Swarm& swarm, Random& random);

@@ -42,6 +42,7 @@ struct HistoryOperation {
     std::string found;              // get: the value's bytes
     std::uint64_t found_index = 0;  // get: its index
     std::int64_t found_deadline_ns = 0;
+    std::optional<std::int64_t> sum;  // of a successful add to the sequence (counters.h)
 
     // Of a transaction, one name each: what it may change or, if it only reads, what it found.
     std::vector<HistoryOperation> parts;

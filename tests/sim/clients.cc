@@ -10,6 +10,7 @@
 #include "tests/sim/administrator.h"
 #include "tests/sim/client_draw.h"
 #include "tests/sim/client_transaction.h"
+#include "tests/sim/counters.h"
 #include "tests/sim/reading_check.h"
 
 namespace cairn::sim {
@@ -70,6 +71,7 @@ void Clients::next(Client& client) {
     const OperationChoice choice =
         client.last ? OperationChoice{} : draw_operation(world_.swarm, client.random);
     client.lists = choice.lists;
+    client.uses_counters = choice.uses_counters;
     client.etcd = nullptr;
     operation.kind = choice.kind;
     operation.client = client.id;
@@ -106,12 +108,17 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     const fsm::Idempotency idempotency{key, client.misuses_key ? history_.size() + 2 : 1};
     client.key = key;
     client.command.clear();
-    if (operation.kind == Kind::transaction) {
+    if (client.uses_counters) {
+        draw_counters(client, operation, idempotency);
+    } else if (operation.kind == Kind::transaction) {
         draw_transaction(client, operation, idempotency);
     } else {
         draw_write(client, operation, idempotency);
     }
-    if (!client.last && !client.misuses_key && history_.size() % 7 == 0) {
+    if (client.uses_counters && !client.keyed) {  // only the comment makes the command unique
+        fsm::append_comment(std::to_string(world_.store()) + "-" + std::to_string(history_.size()),
+                            client.command);
+    } else if (!client.last && !client.misuses_key && history_.size() % 7 == 0) {
         fsm::append_comment("operation " + std::to_string(history_.size()), client.command);
     }
     client.sender = client.last          ? operator_in(world_.store())
@@ -120,7 +127,11 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     if (client.sender != 0) {
         fsm::append_sender(client.sender, client.command);
     }
-    const bool unique = !client.only_reads && (client.keyed || !operation.value.empty());
+    if (client.uses_counters) {
+        world_.observer.reference().note_asked(client.command, operation.invoke_ns);
+    }
+    const bool unique =
+        !client.only_reads && (client.keyed || client.uses_counters || !operation.value.empty());
     sent_.back() = {unique ? hash_of(client.command) : 0, key};
 }
 
@@ -144,6 +155,16 @@ void Clients::draw_transaction(Client& client, HistoryOperation& operation,
     operation.parts = std::move(draw.parts);
     const auto put = std::ranges::find(operation.parts, Kind::set, &HistoryOperation::kind);
     operation.value = put == operation.parts.end() ? "" : put->value;
+}
+
+void Clients::draw_counters(Client& client, HistoryOperation& operation,
+                            const fsm::Idempotency& idempotency) {
+    const bool is_sequence = client.random.chance(4000);
+    operation.name = is_sequence ? sequence_name : "counters";
+    fsm::encode_transaction(
+        is_sequence ? next_in_sequence()
+                    : draw_counter_transaction(world_.swarm, client.random, client.seen_index),
+        client.command, idempotency);
 }
 
 void Clients::draw_write(Client& client, HistoryOperation& operation,
@@ -170,7 +191,11 @@ void Clients::attempt(Client& client) {
     } else if (client.etcd && client.only_reads) {
         send(client, server::GetLease{client.etcd->renew_lease(), true, client.sender});
     } else if (is_write(operation.kind)) {
-        send(client, server::Write{.command = client.command, .only_reads = client.only_reads});
+        const fsm::Version version =
+            client.uses_counters ? fsm::counters_version : fsm::oldest_served_version;
+        send(client, server::Write{.command = client.command,
+                                   .needed_version = version,
+                                   .only_reads = client.only_reads});
     } else if (client.lists && client.operation % 3 == 1 && newest_told_index_ != 0) {
         const raft::Index first = world_.observer.reference().first_index();
         const server::Moment at{first + client.random.below(newest_told_index_ - first + 1)};
@@ -347,6 +372,14 @@ void Clients::check_write(Client& client, const server::Asked<server::Write>& wr
     }
     if (client.etcd) {
         take_etcd_result(client, answer.output, index);
+    }
+    if (client.uses_counters) {
+        const std::optional<std::int64_t> sum = take_sum(answer.output, world_.trace);
+        operation.sum = operation.name == sequence_name ? sum : std::nullopt;
+        if (sum && answer.output.replayed &&
+            reference.at(answer.output.first_applied_index).term != reference.at(index).term) {
+            world_.trace.sometimes("add replayed in a later term");
+        }
     }
     operation.status = static_cast<int>(answer.output.status);
     operation.index = answer.output.index;

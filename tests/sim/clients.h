@@ -72,6 +72,7 @@ class Clients {
         server::Consistency consistency = server::Consistency::linearizable;
         std::uint64_t min_index = 0;
         bool lists = false;
+        bool uses_counters = false;
         // When it was asked, the newest index that anybody had been told of.
         std::uint64_t floor_index = 0;
         std::shared_ptr<server::Request> asked;
@@ -94,6 +95,8 @@ class Clients {
                     const fsm::Idempotency& idempotency);
     void draw_transaction(Client& client, HistoryOperation& operation,
                           const fsm::Idempotency& idempotency);
+    void draw_counters(Client& client, HistoryOperation& operation,
+                       const fsm::Idempotency& idempotency);
     std::string next_value(Client& client, std::size_t bytes_max);
     void attempt(Client& client);
     template <class Query>

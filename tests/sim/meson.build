@@ -21,6 +21,7 @@ sim_library = static_library(
     'clients.cc',
     'clients_etcd.cc',
     'clocks.cc',
+    'counters.cc',
     'disk.cc',
     'faults.cc',
     'faults_aside.cc',
@@ -69,6 +70,7 @@ executable('cairn_sim', 'sim_main.cc', dependencies: sim, override_options: ['op
 sim_tests = executable(
   'sim_tests',
   files(
+    'counters_test.cc',
     'failing_io_test.cc',
     'passing_shortage_test.cc',
     'scenes_test.cc',

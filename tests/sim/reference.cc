@@ -315,7 +315,8 @@ void Reference::take(const fsm::Event& event, std::int64_t stamp_ns, std::int64_
         trace_.sometimes("value expired with its lease");
         return;
     }
-    const auto asked = asked_ns_.find(hash_of(*event.value.bytes));
+    auto asked = asked_ns_.find(at(event.value.index).payload_hash);
+    asked = asked != asked_ns_.end() ? asked : asked_ns_.find(hash_of(*event.value.bytes));
     require(asked != asked_ns_.end(), "nobody asked for a value that expired");
     const std::int64_t ttl_ns = deadline_ns - at(event.value.index).stamp_ns;
     require(now_ns - asked->second >= ttl_ns / 1000 * (1000 - drift_per_mille_) - 1 * ms,

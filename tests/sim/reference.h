@@ -130,7 +130,7 @@ class Reference {
     const raft::Configuration& configuration() const { return configuration_; }
     void found(const raft::Configuration& founders) { configuration_ = founders; }
 
-    // When a value with these bytes was first asked for.
+    // When a value with these bytes was first asked for. For a counter, pass the whole command.
     void note_asked(const std::string& bytes, std::int64_t now_ns) {
         asked_ns_.emplace(hash_of(bytes), now_ns);
     }

@@ -78,6 +78,7 @@ const char* const wanted[] = {
     "member removed",
     "lease read served",
     "idempotent replay",
+    "add replayed in a later term",
     "value expired",
     "stream resumed",
     "stream told of a gap",

@@ -469,6 +469,33 @@ TEST_CASE("sim: no write of a user passes after its right was taken away, under 
     }
 }
 
+TEST_CASE("sim: each add counts once while leaders change and clients retry") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        small_and_busy(swarm);
+        swarm.weight_counter = 600;
+        swarm.keyed_of_10000 = 8000;
+        swarm.ttl_of_10000 = 4000;
+        swarm.ttl_ns = 100 * ms;
+        swarm.write_ns = swarm.delay_ns = 3 * ms;
+        swarm.every = {.crash_ns = 600 * ms, .partition_ns = 2 * second, .reset_ns = 300 * ms};
+        swarm.transfer_every_ns = 1 * second;
+    };
+    std::map<std::string, std::uint64_t> seen;
+    for (std::uint64_t seed = 1; seed <= seed_count(6, 30); ++seed) {
+        CAPTURE(seed);
+        Report report = run(seed, overrides);
+        REQUIRE(report.violation == "");
+        seen.merge(report.counters);
+    }
+    for (const std::string what :
+         {"add replayed in a later term", "add refused, other content", "add refused, overflow",
+          "add refused, out of range", "value expired", "transaction refused, cluster version"}) {
+        CAPTURE(what);
+        CHECK(seen.contains(what));
+    }
+}
+
 TEST_CASE("sim: a disk that reports what it has not written is found out") {
     Overrides overrides;
     overrides.change_swarm = only_power_losses;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <sstream>
 
+#include "tests/sim/counters.h"
+
 namespace cairn::sim {
 
 namespace {
@@ -223,6 +225,13 @@ void SimStore::check_at_end() const {
         is_deleted_ ? std::nullopt : std::optional(checker::Place{reference().last_index()});
     for (const std::string& problem :
          {judge_streams(reference().events(), streams(), end), judge_keyed(reference().keyed())}) {
+        require(problem.empty(), problem);
+    }
+    if (swarm_.weight_etcd == 0) {  // else clients can delete the sequence
+        const fsm::Value* const first =
+            reference().value_at(sequence_name, reference().origin_index());
+        const std::string problem = judge_sequence(
+            clients_.history(), first == nullptr ? 0 : std::stoll(std::string(*first->bytes)));
         require(problem.empty(), problem);
     }
 }

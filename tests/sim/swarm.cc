@@ -220,6 +220,8 @@ Swarm Swarm::of(std::uint64_t seed) {
         transactions.chance(4000) ? 0 : static_cast<int>(transactions.between(1, 40));
     Random etcd = random.stream("etcd");
     swarm.weight_etcd = etcd.chance(4000) ? 0 : static_cast<int>(etcd.between(1, 120));
+    Random counters = random.stream("counters");
+    swarm.weight_counter = counters.chance(6000) ? 0 : static_cast<int>(counters.between(1, 60));
     Random tokens = random.stream("tokens");
     static const std::vector<std::int64_t> changes{100 * ms, 500 * ms, 3 * second};
     swarm.tokens_every_ns = tokens.chance(5000) ? tokens.pick(changes) : 0;

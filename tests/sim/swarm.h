@@ -111,6 +111,7 @@ struct Swarm {
     int weight_list = 3;
     int weight_transaction = 10;
     int weight_etcd = 10;
+    int weight_counter = 0;
     std::uint64_t keyed_of_10000 = 5000;  // writes with an idempotency key
     bool has_deadlines = true;            // false: no value or token of these clients expires
     std::uint64_t ttl_of_10000 = 2000;

@@ -92,6 +92,7 @@ NameSpans needs_of(const server::v1::Command& command) {
         add_name(operation.put().name(), true);
         add_name(operation.put().lease(), true);
         add_name(operation.delete_().name(), true);
+        add_name(operation.add().name(), true);
         add_name(operation.touch().name(), true);
         if (operation.has_delete_prefix()) {
             needs.add(NameSpan::of_prefix(operation.delete_prefix().prefix()), true, true);

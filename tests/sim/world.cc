@@ -29,6 +29,7 @@ Swarm swarm_of(std::uint64_t seed, const Overrides& overrides) {
                                                       5 * second));
     if (overrides.change_swarm) {
         swarm.stores_differ = false;
+        swarm.weight_counter = 0;
         overrides.change_swarm(swarm);
     }
     return swarm;

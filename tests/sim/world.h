@@ -48,6 +48,7 @@ struct Stage {
 // Changes what the seed drew; for the tests of the simulation.
 struct Overrides {
     // All stores then follow the swarm, unless this sets Swarm::stores_differ.
+    // Clients use no counters, unless this sets Swarm::weight_counter.
     std::function<void(Swarm&)> change_swarm;
     // If set, it runs instead of the faults and the operator of the stores.
     std::function<void(const Stage&)> script;

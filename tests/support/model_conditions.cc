@@ -16,15 +16,32 @@ using server::v1::TransactionOperation;
 std::string written_name(const TransactionOperation& operation) {
     return operation.has_put()       ? operation.put().name()
            : operation.has_delete_() ? operation.delete_().name()
-                                     : std::string();
+                                     : operation.add().name();
+}
+
+// Goes digit by digit, so that it shares no parser with the state machine.
+std::optional<std::int64_t> number_in(const std::string& text) {
+    const bool is_negative = text.starts_with('-');
+    const std::string digits = text.substr(is_negative ? 1 : 0);
+    std::int64_t number = 0;
+    for (const char letter : digits) {
+        const int digit = letter - '0';
+        if (digit < 0 || digit > 9 ||
+            (is_negative ? number < (INT64_MIN + digit) / 10 : number > (INT64_MAX - digit) / 10)) {
+            return std::nullopt;
+        }
+        number = number * 10 + (is_negative ? -digit : digit);
+    }
+    return digits.empty() ? std::nullopt : std::optional(number);
 }
 
 // A lease must exist by then, must not have a lease itself, and a value with a lease is none.
 std::string lease_failure(const ModelValues& values, const Transaction& transaction, int number) {
     const TransactionOperation::Put& put = transaction.operations(number).put();
     const std::string& lease = put.lease();
-    if (put.keep_expiry() && values.contains(put.name())) {
-        const std::string& kept = values.at(put.name()).lease;
+    const std::string name = written_name(transaction.operations(number));
+    if ((put.keep_expiry() || transaction.operations(number).has_add()) && values.contains(name)) {
+        const std::string& kept = values.at(name).lease;
         const auto deletes_it = [&](const TransactionOperation& other) {
             return other.has_delete_() && other.delete_().name() == kept;
         };
@@ -43,8 +60,9 @@ std::string lease_failure(const ModelValues& values, const Transaction& transact
     for (int i = 0; i < transaction.operations_size(); ++i) {
         const TransactionOperation& other = transaction.operations(i);
         if (i < number && written_name(other) == lease) {
-            exists = other.has_put();
-            has_lease = !other.put().lease().empty() || (other.put().keep_expiry() && has_lease);
+            const bool keeps_lease = other.put().keep_expiry() || other.has_add();
+            exists = !other.has_delete_();
+            has_lease = !other.put().lease().empty() || (keeps_lease && has_lease);
         }
         is_lease = is_lease || other.put().lease() == put.name();
     }
@@ -73,6 +91,15 @@ std::string failures_of(const ModelValues& values, const Transaction& transactio
                                : true;
         return lease_failure(values, transaction, number) + unless(holds, put.name());
     }
+    if (operation.has_add()) {
+        const TransactionOperation::Add& add = operation.add();
+        const bool holds = !add.has_prev_index() || is_there(add.name(), add.prev_index());
+        const ModelSum after = sum_after(values, operation);
+        return lease_failure(values, transaction, number) +
+               (!holds || after.sum ? unless(holds, add.name())
+                                    : failure_text(number, add.name(), index_in(values, add.name()),
+                                                   after.failure));
+    }
     if (operation.has_delete_()) {
         const Index prev_index = operation.delete_().prev_index();
         const std::string& name = operation.delete_().name();
@@ -94,6 +121,23 @@ std::string failures_of(const ModelValues& values, const Transaction& transactio
 Index index_in(const ModelValues& values, const std::string& name) {
     const auto found = values.find(name);
     return found == values.end() ? 0 : found->second.index;
+}
+
+ModelSum sum_after(const ModelValues& values, const TransactionOperation& operation) {
+    const TransactionOperation::Add& add = operation.add();
+    const std::optional<std::int64_t> before =
+        number_in(values.contains(add.name()) ? values.at(add.name()).bytes : "0");
+    if (!before) {
+        return {.failure = TransactionFailure::NOT_A_COUNTER};
+    }
+    if (add.by() > 0 ? *before > INT64_MAX - add.by() : *before < INT64_MIN - add.by()) {
+        return {.failure = TransactionFailure::COUNTER_OVERFLOW};
+    }
+    const std::int64_t sum = *before + add.by();
+    if ((add.has_min() && sum < add.min()) || (add.has_max() && sum > add.max())) {
+        return {.failure = TransactionFailure::OUT_OF_RANGE};
+    }
+    return {.sum = sum};
 }
 
 std::string failed_conditions(const ModelValues& values, const Transaction& transaction) {

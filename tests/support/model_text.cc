@@ -20,6 +20,10 @@ std::string result_text(const TransactionResult& result) {
                     : "") +
                ";";
     }
+    if (result.has_add()) {
+        return " sum " + std::to_string(result.add().value()) + "#" +
+               std::to_string(result.add().index()) + ";";
+    }
     if (result.has_delete_()) {
         return " deleted " + std::to_string(result.delete_().deleted()) + ";";
     }

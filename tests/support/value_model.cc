@@ -85,6 +85,11 @@ std::string ValueModel::run(std::string_view command) {
         version_ < (keeps_expiry ? attributes_version : transactions_version)) {
         return "invalid";
     }
+    if (version_ < counters_version && std::ranges::any_of(
+                                           parsed.transaction().transaction().operations(),
+                                           [](const auto& each) { return each.has_add(); })) {
+        return "invalid";
+    }
     if (circumstances_.is_refused) {
         return "refused";
     }
@@ -230,7 +235,7 @@ std::string ValueModel::run(const Transaction& transaction) {
         return output + failures;
     }
     for (const TransactionOperation& operation : transaction.operations()) {
-        output += run(operation);
+        output += operation.has_add() ? add(operation) : run(operation);
     }
     return output;
 }
@@ -296,6 +301,18 @@ std::string ValueModel::run(const TransactionOperation& operation) {
            std::to_string(
                static_cast<std::uint64_t>(std::count_if(first, events.end(), is_counted))) +
            ";";
+}
+
+std::string ValueModel::add(const TransactionOperation& operation) {
+    const TransactionOperation::Add& add = operation.add();
+    const std::string sum = std::to_string(sum_after(values, operation).sum.value());
+    ModelValue value{sum, index_, add.has_ttl() ? time_ns + ns_of(add.ttl()) : 0};
+    if (const auto found = values.find(add.name()); found != values.end()) {
+        value.deadline_ns = found->second.deadline_ns;
+        value.lease = found->second.lease;
+    }
+    write(add.name(), value);
+    return " sum " + sum + "#" + std::to_string(index_) + ";";
 }
 
 ModelValue ValueModel::kept_of(ModelValue value) const {

@@ -88,6 +88,7 @@ class ValueModel {
     std::string run(const server::v1::ValueCommand& command);
     std::string run(const server::v1::Transaction& transaction);
     std::string run(const server::v1::TransactionOperation& operation);
+    std::string add(const server::v1::TransactionOperation& operation);
 
     // What a result, and the history of its name, have of a value.
     ModelValue kept_of(ModelValue value) const;
