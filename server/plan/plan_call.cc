@@ -149,6 +149,10 @@ Awaitable<std::optional<Problem>> PlanRun::try_write(const PlanResult& first_pag
         co_return problem;
     }
     server::TryTransact trial{co_await take_transaction()};
+    server::Charge working(server::Use::call, service_.open_account(context_));
+    if (!working.try_set(working_bytes_of(trial.transact))) {
+        co_return server::passing(Reason::overloaded, server::too_much_buffered);
+    }
     const Result<server::Accepted> accepted = co_await service_.call(context_, std::move(trial));
     co_return accepted ? std::nullopt : std::optional(accepted.error());
 }

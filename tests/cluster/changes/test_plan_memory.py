@@ -93,6 +93,6 @@ def test_an_idle_node_never_asks_for_a_retry(make_cluster):
     refusal = carry_out(client, "copy", source="a/", to="b/", dry_run=True).get("refusal")
     copied = send(client, "copy", source="a/", to="b/")
     assert (copied.status, copied.json.get("reason")) in ((200, None), (409, "too_many_changes")), copied
-    assert (refusal or {}).get("reason") == copied.json.get("reason")
+    assert (refusal or {}).get("reason") == copied.json.get("reason"), (refusal, copied)
     done(cairn(ports_of(cluster), "copy", "a/", "b/"))
     assert len(contents(client, "b/")) == 10_000
