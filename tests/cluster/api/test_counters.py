@@ -79,7 +79,8 @@ def test_a_retry_counts_once(cluster, name):
 
 def test_an_add_in_a_transaction_and_on_a_websocket(cluster, name):
     client, other = cluster.nodes[0].client(), f"{name}/other"
-    operations = [{"put": {"name": other, "value": "x"}}, {"add": {"name": name, "by": 2, "max": 4}}, {"get": {"name": name}}]
+    operations = [{"put": {"name": other, "value": "x"}}, {"add": {"name": name, "by": 2, "max": 4}},
+                  {"get": {"name": name}}]
     first = expect(transact(client, operations), 200).json
     assert first["results"][1:] == [{"value": "2", "index": first["index"]}] * 2
     socket = Socket(cluster.nodes[1])
@@ -98,7 +99,8 @@ def test_others_see_an_ordinary_write(make_cluster):
     add(client, "hits")
     index = add(client, "hits", 2, comment="why").json["index"]
     (change,) = changes_at(client, index)
-    assert (change["type"], change["value"], change["prev_value"]["value"], change["comment"]) == ("updated", "3", "1", "why")
+    assert (change["type"], change["value"], change["comment"]) == ("updated", "3", "why")
+    assert change["prev_value"]["value"] == "1"
     with etcd.client(cluster.nodes[0]) as other:
         (key,) = other.call("Range", key="hits")["kvs"]
     assert (key["value"], key["version"], key["mod_revision"]) == (b"3", 2, index)
@@ -110,7 +112,8 @@ def test_others_see_an_ordinary_write(make_cluster):
 
 def test_the_command(cluster, name):
     ports = ports_of(cluster)
-    assert [done(cairn(ports, "add", name, *words)) for words in ((), ("41",), ("-50", "--min", "-8"))] == [b"1\n", b"42\n", b"-8\n"]
+    sums = [done(cairn(ports, "add", name, *words)) for words in ((), ("41",), ("-50", "--min", "-8"))]
+    assert sums == [b"1\n", b"42\n", b"-8\n"]
     refused(cairn(ports, "add", name, "9", "--max", "0"), "beyond its limit", status=4)
     refused(cairn(ports, "add", name, "1.5"), "whole number", status=2)
     assert json.loads(done(cairn(ports, "add", name, "--json")))["value"] == "-7"

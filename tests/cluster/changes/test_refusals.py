@@ -8,7 +8,8 @@ def check_refusal(client, route, reason, **members):
     """Applies the plan, which must end as its dry runs have said."""
     refusals = [carry_out(client, route, dry_run=True, limit=limit, **members).get("refusal") for limit in (1, 1000)]
     applied = send(client, route, **members)
-    assert refusals[0] == refusals[1] and (refusals[0] or {}).get("reason") == applied.json.get("reason") == reason, (refusals, applied)
+    assert refusals[0] == refusals[1]
+    assert (refusals[0] or {}).get("reason") == applied.json.get("reason") == reason, (refusals, applied)
     assert applied.status == (refusals[0] or {"status": 200})["status"]
 
 
@@ -55,7 +56,9 @@ def test_a_name_that_the_plan_lacks(cluster, name):
     bad = write(client, {p + "staging/pool": "2", p + "staging/a": "2"})
     names = [p + "staging/a", p + "staging/pol", p + "staging/pool"]
     for route, members in (("copy", {"source": p + "staging/", "to": p + "prod/"}), ("undo", {"indexes": [bad]}),
-                           ("revert", {"prefix": p, "to": good}), ("sync", {"prefix": p + "staging/", "values": {"a": 3, "pool": 3}})):
+                           ("revert", {"prefix": p, "to": good}),
+                           ("sync", {"prefix": p + "staging/", "values": {"a": 3, "pool": 3}})):
         for more in ({}, {"dry_run": True}, {"dry_run": True, "limit": 1}):
-            assert "staging/pol" in expect(send(client, route, names=names, **members, **more), 404, "no_such_value").json["detail"]
+            assert "staging/pol" in expect(send(client, route, names=names, **members, **more), 404,
+                                           "no_such_value").json["detail"]
         assert sum(len(page["changes"]) for page in preview_pages(client, route, names=names[::2], limit=1, **members)) == 2

@@ -13,7 +13,8 @@ def test_a_sync_is_one_change_that_can_be_undone(cluster, name):
     before = {"same": "1", "changed": "old", "extra": "x"}
     write(client, {p + rest: value for rest, value in before.items()} | {name + "-beside": ""})
     request = {"prefix": p, "values": {"same": 1, "changed": "new", "db/host": "db1"}}
-    assert outline(preview(client, "sync", **request), p) == {"same": "unchanged", "changed": "updated", "db/host": "created"}
+    assert outline(preview(client, "sync", **request), p) == {"same": "unchanged", "changed": "updated",
+                                                              "db/host": "created"}
     assert outline(preview(client, "sync", overwrite=False, **request), p)["changed"] == "exists"
     done = carry_out(client, "sync", prune=True, comment="deploy", **request)
     assert contents(client, name) == {"/same": "1", "/changed": "new", "/db/host": "db1", "-beside": ""}
@@ -31,10 +32,12 @@ def test_spellings_and_types(cluster, name):
             '"typed":{"value":"no","type":"string"}},"values_base64":{"%s":"x"}}' % (p, base64.b64encode(b"coded").decode()))
     expect(client.request("POST", "/v1/sync", body.encode(), {"Content-Type": "application/json"}), 200)
     assert {rest: (value.get("value"), value.get("type")) for rest, value in listed(client, p).items()} == {
-        "ratio": ("1.10", "other"), "big": ("123456789012345678901", "other"), "on": ("true", "other"), "pin": ("123", "string"),
-        "text": ("abc", None), "db_host": ("a", None), "dbHost": ("b", None), "value": ("-0", "other"), "list": ("[1,2.0]", None),
+        "ratio": ("1.10", "other"), "big": ("123456789012345678901", "other"), "on": ("true", "other"),
+        "pin": ("123", "string"), "text": ("abc", None), "db_host": ("a", None), "dbHost": ("b", None),
+        "value": ("-0", "other"), "list": ("[1,2.0]", None),
         "bytes": (None, None), "typed": ("no", "string"), "coded": ("x", None)}
-    assert outline(preview(client, "sync", prefix=p, values={"pin": 123, "on": True}), p) == {"pin": "updated", "on": "unchanged"}
+    assert outline(preview(client, "sync", prefix=p, values={"pin": 123, "on": True}), p) == {"pin": "updated",
+                                                                                              "on": "unchanged"}
 
 
 def test_a_synced_value_is_permanent_and_locks_stay(cluster, name):
@@ -51,10 +54,12 @@ def test_a_synced_value_is_permanent_and_locks_stay(cluster, name):
 def test_wrong_syncs(cluster, name):
     client, p = ready(cluster), f"{name}/"
     write(client, {p + "a": "1"})
-    for values in (None, "a", [1], {"a": None}, {"a": [1]}, {"a": {"host": "x"}}, {"a": {"value": "1", "ttl": "1m"}}, {"a": {}},
+    for values in (None, "a", [1], {"a": None}, {"a": [1]}, {"a": {"host": "x"}},
+                   {"a": {"value": "1", "ttl": "1m"}}, {"a": {}},
                    {"": "1"}, {}):
         expect(send(client, "sync", prefix=p, values=values, prune=True), 400)
-    for members in ({}, {"prefix": ""}, {"prefix": name}, {"prefix": p, "names": ["elsewhere"]}, {"prefix": p, "purge": True}):
+    for members in ({}, {"prefix": ""}, {"prefix": name}, {"prefix": p, "names": ["elsewhere"]},
+                    {"prefix": p, "purge": True}):
         expect(send(client, "sync", values={"a": "2"}, **members), 400)
     twice = ('{"prefix":"%s","values":{"a":1,"a":2}}' % p).encode()
     expect(client.request("POST", "/v1/sync", twice, {"Content-Type": "application/json"}), 400)

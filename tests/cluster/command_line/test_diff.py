@@ -23,7 +23,8 @@ def test_two_folders(cluster, name):
     assert differences(cairn(ports, "diff", a, b, "--keys-only")).decode().replace(f"{b}/", "").splitlines() == [
         "delete gone", "update log (gets an expiry)", "create new", "update pool"]
     assert b"- 20\n" in differences(cairn(ports, "diff", f"{a}/", f"{b}/"))
-    assert json.loads(differences(cairn(ports, "diff", a, b, "--json")).splitlines()[0]) == {"change": "delete", "name": f"{b}/gone"}
+    assert json.loads(differences(cairn(ports, "diff", a, b, "--json")).splitlines()[0]) == {"change": "delete",
+                                                                                             "name": f"{b}/gone"}
     refused(cairn(ports, "diff", f"{a}1", f"{b}1"), "no values", status=3)
     for wrong in ((a,), (a, ""), (a, b, "--at", "1")):
         assert cairn(ports, "diff", *wrong).returncode == 2
