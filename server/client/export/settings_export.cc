@@ -162,6 +162,7 @@ class SettingsExport {
             present[name] = entries.back()->value;
         }
         std::vector<ValuesByRest> folders;
+        folders.reserve(folders_.size());
         for (Values& values : folders_) {
             folders.push_back(bytes_of(std::move(values)));
         }

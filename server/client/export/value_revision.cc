@@ -84,11 +84,9 @@ class ValueRevision {
 
     // A JSON list can have a number such as 1e3, which YAML 1.1 would read as a string.
     const DocumentNode& respelled(const DocumentNode& node) {
-        if (syntax_ != Syntax::yaml) {
-            return node;
-        }
-        if (node.is_scalar()) {
-            const bool has_exponent = type_of(syntax_, node) == NodeType::number &&
+        if (syntax_ != Syntax::yaml || node.is_scalar()) {
+            const bool has_exponent = syntax_ == Syntax::yaml &&
+                                      type_of(syntax_, node) == NodeType::number &&
                                       node.text.find_first_of("eE") != std::string::npos;
             return has_exponent ? owner_.own(literal_in(syntax_, node.text).value_or(node)) : node;
         }

@@ -1,7 +1,6 @@
 """POST /v1/copy and /v1/rename."""
 import cluster as harness
 import etcd
-from client import parse_time
 from plans import carry_out, changes_at, contents, outline, preview, ready, send, write
 from stores import expect
 
@@ -72,15 +71,19 @@ def test_locks_stay_and_other_ttls_are_copied(cluster, name):
     client, p = ready(cluster), f"{name}/"
     write(client, {p + "a/lease": "", p + "a/held": "free"})
     lock = {"ttl": "1h", "create": True}
-    for rest, members in (("a/tied", {"lease": p + "a/lease"}), ("a/promo", {"ttl": "4m"}), ("a/team-leader", {"ttl": "720h"}),
+    for rest, members in (("a/tied", {"lease": p + "a/lease"}), ("a/promo", {"ttl": "4m"}),
+                          ("a/team-leader", {"ttl": "720h"}),
                           ("a/backup", lock), ("b/held", lock), ("b/extra", lock)):
         expect(client.put(p + rest, "x", **members), 201)
-    route, settings = {"source": p + "a/", "to": p + "b/", "overwrite": True, "prune": True}, ("tied", "promo", "team-leader")
+    route = {"source": p + "a/", "to": p + "b/", "overwrite": True, "prune": True}
+    settings = ("tied", "promo", "team-leader")
     before = {rest: client.get(f"{p}a/{rest}").json for rest in settings}
     kept = {**dict.fromkeys(("b/backup", "b/held", "b/extra"), "lock"), "b/lease": "lease"}
-    assert outline(preview(client, "rename", restore_ttls=False, **route), p) == kept | {f"b/{rest}": "temporary" for rest in settings}
+    temporary = {f"b/{rest}": "temporary" for rest in settings}
+    assert outline(preview(client, "rename", restore_ttls=False, **route), p) == kept | temporary
     done = carry_out(client, "rename", **route)
-    assert outline(done, p) == kept | {f"a/{rest}": "deleted" for rest in settings} | {f"b/{rest}": "created" for rest in settings}
+    moved = {f"a/{rest}": "deleted" for rest in settings} | {f"b/{rest}": "created" for rest in settings}
+    assert outline(done, p) == kept | moved
     for rest in settings:
         assert client.get(f"{p}b/{rest}").json == before[rest] | {"name": f"{p}b/{rest}", "index": done["index"]}
     assert set(contents(client, p + "a/")) == {"lease", "held", "backup"}

@@ -76,7 +76,8 @@ def test_a_type_lasts_until_the_next_write(cluster, name):
     cleared = client.put(name, "123").json["index"]
     assert marks(client.get(name).json) == {} and marks(client.get(name, f"?at={typed}").json) == {"type": "string"}
     assert changes_at(client, typed)[0]["value_type"] == changes_at(client, cleared)[0]["prev_value"]["type"] == "string"
-    assert [marks(each) for each in client.request("GET", f"/v1/history/{name}").json["versions"]] == [{}, {"type": "string"}]
+    versions = client.request("GET", f"/v1/history/{name}").json["versions"]
+    assert [marks(each) for each in versions] == [{}, {"type": "string"}]
     carry_out(client, "undo", indexes=[cleared])
     carry_out(client, "copy", source=name, to=f"{name}/copy")
     assert marks(client.get(f"{name}/copy").json) == {"type": "string"}
@@ -131,7 +132,8 @@ def test_a_value_whose_time_has_passed_stays_gone(cluster, name):
 def test_a_held_lock_is_neither_copied_nor_moved(cluster, name):
     client, p = ready(cluster), f"{name}/"
     write(client, {p + "jobs/schedule": "daily"})
-    script = ('"$0" copy "$1jobs/" "$1copy/" && "$0" rename "$1jobs/" "$1moved/" --json && ! "$0" lock "$1jobs/backup" -- true')
+    script = ('"$0" copy "$1jobs/" "$1copy/" && "$0" rename "$1jobs/" "$1moved/" --json && '
+              '! "$0" lock "$1jobs/backup" -- true')
     result = cairn(ports_of(cluster), "lock", p + "jobs/backup", "--ttl", "10m", "--", "sh", "-c", script, harness.binary, p)
     assert result.returncode == 0 and b"is a lock" in result.stdout, result
     assert contents(client, p) == {"copy/schedule": "daily", "moved/schedule": "daily"}

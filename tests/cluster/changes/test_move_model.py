@@ -109,7 +109,8 @@ def test_undos_of_undos_touch_no_lock_and_lose_no_moved_value(make_cluster):
                     index = carry_out(client, "undo", indexes=[index]).get("index", index)
                     assert all_contents(model.read()) == all_contents(wanted), (seed, route, members)
             model.plans.append(index)
-    assert {"undo lock", "undo conflict", "undo deleted", "rename lock", "rename unchanged", "copy lock"} <= set(counts), counts
+    assert {"undo lock", "undo conflict", "undo deleted", "rename lock", "rename unchanged",
+            "copy lock"} <= set(counts), counts
 
 
 def test_a_write_between_the_reads_and_the_write_of_a_plan_is_never_lost(cluster):

@@ -111,7 +111,8 @@ def test_the_undo_of_an_undo_keeps_the_value(cluster, name):
     undone = carry_out(client, "undo", indexes=[renamed])["index"]
     write(client, {p + "a/x": "other"})
     cairn(ports_of(cluster), "undo", str(undone), "--skip-conflicts")
-    assert outline(carry_out(client, "undo", indexes=[undone], skip_conflicts=True), p) == {"a/x": "conflict", "z/x": "conflict"}
+    assert outline(carry_out(client, "undo", indexes=[undone], skip_conflicts=True), p) == {"a/x": "conflict",
+                                                                                            "z/x": "conflict"}
     assert contents(client, p) == {"z/x": "moved", "a/x": "other"}
 
 

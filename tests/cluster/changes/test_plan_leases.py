@@ -64,18 +64,22 @@ def test_a_value_with_the_lease_of_somebody_else_is_skipped(make_cluster):
     client.token, _ = cluster.create_token("write team/")
     write(admin, {"session": "", "team/a/plain": ""})
     good = admin.put("team/a/tied", "", lease="session").json["index"]
-    assert outline(carry_out(client, "copy", source="team/a/", to="team/b/"), "team/b/") == {"plain": "created", "tied": "lease"}
+    assert outline(carry_out(client, "copy", source="team/a/", to="team/b/"), "team/b/") == {"plain": "created",
+                                                                                             "tied": "lease"}
     deleted = write(admin, {"team/a/plain": None, "team/a/tied": None})
     for route, members in (("undo", {"indexes": [deleted]}), ("revert", {"prefix": "team/a/", "to": good})):
         plan = preview(client, route, **members)
-        assert outline(plan, "team/a/") == {"plain": "created", "tied": "lease"} and "can't write" in plan["skipped"][0]["detail"]
+        assert outline(plan, "team/a/") == {"plain": "created", "tied": "lease"}
+        assert "can't write" in plan["skipped"][0]["detail"]
 
 
 def test_moves_of_leases_and_tied_values(make_cluster):
     client = ready(make_cluster(1, ["--unsafe-no-fsync"]))
     write(client, {"lease": ""})
-    expect(transact(client, [{"put": {"name": "t", "value": "", "lease": "lease"}}, {"move": {"from": "lease", "to": "l"}}]), 412)
-    puts = [{"put": {"name": f"{'a' if number < 10 else 'rest'}/{number}", "value": "", "lease": "lease"}} for number in range(10_000)]
+    expect(transact(client, [{"put": {"name": "t", "value": "", "lease": "lease"}},
+                             {"move": {"from": "lease", "to": "l"}}]), 412)
+    puts = [{"put": {"name": f"{'a' if number < 10 else 'rest'}/{number}", "value": "", "lease": "lease"}}
+            for number in range(10_000)]
     expect(transact(client, puts), 200)
     carry_out(client, "rename", source="a/", to="b/")
     expect(send(client, "copy", source="b/", to="c/"), 409, "lease_full")
@@ -83,11 +87,13 @@ def test_moves_of_leases_and_tied_values(make_cluster):
 
 def test_a_value_that_was_kept_alive_stays(cluster, name):
     client, p = ready(cluster), f"{name}/"
-    good = transact(client, [{"put": {"name": p + rest, "value": "x", "ttl": "2s"}} for rest in ("beat", "old", "clock")]).json["index"]
+    good = transact(client, [{"put": {"name": p + rest, "value": "x", "ttl": "2s"}}
+                             for rest in ("beat", "old", "clock")]).json["index"]
     operations = [{"put": {"name": p + "new", "value": "x", "moved_from": p + "old"}}, {"delete": {"name": p + "old"}},
                   {"put": {"name": p + "beat", "value": "x", "ttl": "1h"}}]
     kept = expect(transact(client, operations), 200).json
     eventually(lambda: client.get(p + "clock").status == 404, "the time has passed")
     assert outline(preview(client, "revert", name=p + "beat", to=good), p) == {"beat": "unchanged"}
     if kept["results"][1]["deleted"]:  # otherwise a slow machine has let them expire first
-        assert outline(preview(client, "undo", indexes=[kept["index"]]), p) == {"beat": "unchanged", "old": "expired", "new": "expired"}
+        assert outline(preview(client, "undo", indexes=[kept["index"]]), p) == {"beat": "unchanged", "old": "expired",
+                                                                                "new": "expired"}

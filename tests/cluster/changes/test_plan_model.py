@@ -61,7 +61,8 @@ def test_an_undo_restores_what_it_does_not_report(make_cluster):
             for name in before.keys() | after.keys():
                 if name not in names or (name in before and before[name]["index"] != index):
                     assert before.get(name) == after.get(name), f"the undo of {index} has overwritten {name}"
-            assert all(any(is_lock(state.get(name)) for state in (wanted, written, before)) for name in skipped_locks(skipped))
+            assert all(any(is_lock(state.get(name)) for state in (wanted, written, before))
+                       for name in skipped_locks(skipped))
     assert set(counts) == {"created", "updated", "deleted", "unchanged", "lock", "lease", "conflict"}, counts
 
 

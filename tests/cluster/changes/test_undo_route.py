@@ -74,7 +74,8 @@ def test_a_conflict_changes_nothing_unless_it_is_skipped(cluster, name):
 def test_locks_and_leases_are_skipped(cluster, name):
     client, p = ready(cluster), f"{name}/"
     start = write(client, {p + "override": "permanent"})
-    puts = [{"name": p + "lock", "ttl": "1h", "create": True}, {"name": p + "lease"}, {"name": p + "tied", "lease": p + "lease"},
+    puts = [{"name": p + "lock", "ttl": "1h", "create": True}, {"name": p + "lease"},
+            {"name": p + "tied", "lease": p + "lease"},
             {"name": p + "override", "ttl": "1h"}]
     bad = client.request("POST", "/v1/txn", {"operations": [{"put": {"value": "x", **put}} for put in puts]}).json["index"]
     expected = {"lock": "lock", "lease": "lease", "tied": "deleted", "override": "updated"}

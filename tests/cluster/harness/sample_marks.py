@@ -32,5 +32,6 @@ def check(client: Client, prefix: str) -> None:
 def check_changes(client: Client, prefix: str) -> None:
     changes = list(all_pages(client, f"/v1/changes?timeout=60s&prefix={prefix}", "changes"))
     assert [records(change, prefix, "value_type") for change in changes] == [
-        ["string", "last"], ["string", "new"], ["string"], ["other", "new"], ["other", "old"], ["other"], ["other"], ["lock"]]
+        ["string", "last"], ["string", "new"], ["string"], ["other", "new"],
+        ["other", "old"], ["other"], ["other"], ["lock"]]
     assert records(changes[2]["prev_value"], prefix) == ["other"]
