@@ -12,6 +12,7 @@ namespace cairn::plan {
 namespace {
 
 constexpr std::size_t preview_bytes_max = std::size_t{2} << 20;
+constexpr std::size_t operation_bytes = 24;  // of a command, without names and content
 constexpr std::size_t listed_conflicts_max = 1000;
 constexpr std::size_t listed_skips_max = 10'000;
 // For the texts in each of these two lists. A short request can make every name long.
@@ -103,7 +104,9 @@ bool Collector::add(Item item) {
     if (is_change) {
         count_change(item);
     } else {
-        item.now.reset();
+        if (!is_sync_ || item.reason != Item::Reason::unchanged) {
+            item.now.reset();
+        }
         item.wanted.reset();
     }
     if (item.now) {
@@ -130,7 +133,6 @@ void Collector::list(Item item) {
 }
 
 void Collector::count_change(const Item& item) {
-    constexpr std::size_t operation_bytes = 24;
     const std::size_t operations = 1U + (item.source.empty() ? 0 : 1);
     change_count += item.change_count();
     written_bytes += operations * operation_bytes + item.name.size() + item.source.size() +
@@ -155,7 +157,31 @@ server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
             }
         }
     }
+    if (is_sync_) {
+        add_checks(transaction);
+    }
     return transaction;
+}
+
+// Without them, two syncs that change different names would both succeed, and leave a mixture of
+// their values.
+void Collector::add_checks(server::v1::Transaction& transaction) const {
+    static_assert(fsm::transaction_operations_max + listed_skips_max <=
+                  fsm::planned_operations_max);
+    std::size_t bytes = written_bytes;
+    for (const Item& item : result.items) {
+        if (item.reason != Item::Reason::unchanged) {
+            continue;
+        }
+        bytes += operation_bytes + item.name.size();
+        if (bytes > body_bytes_max_) {
+            return;
+        }
+        server::v1::TransactionOperation::Check& check =
+            *transaction.add_operations()->mutable_check();
+        fsm::set_any_name(item.name, check);
+        check.set_index(item.now->index);
+    }
 }
 
 void Collector::add_operations(const Item& item, std::int64_t now_ns,

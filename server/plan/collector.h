@@ -12,8 +12,10 @@ namespace cairn::plan {
 
 class Collector {
  public:
-    Collector(bool is_dry_run, std::size_t body_bytes_max)
-        : is_dry_run_(is_dry_run), body_bytes_max_(body_bytes_max) {}
+    Collector(const PlanCall& call, std::size_t body_bytes_max)
+        : is_dry_run_(call.is_dry_run),
+          is_sync_(std::holds_alternative<Sync>(call.request.action)),
+          body_bytes_max_(body_bytes_max) {}
 
     // It is the planner's Sink.
     bool add(Item item);
@@ -32,8 +34,10 @@ class Collector {
     void list(Item item);
     void add_operations(const Item& item, std::int64_t now_ns,
                         server::v1::Transaction& transaction) const;
+    void add_checks(server::v1::Transaction& transaction) const;
 
     const bool is_dry_run_;
+    const bool is_sync_;
     const std::size_t body_bytes_max_;
     std::size_t conflict_count_ = 0;
     std::size_t conflict_bytes_ = 0;  // as JSON, like the next one

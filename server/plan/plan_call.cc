@@ -37,9 +37,10 @@ class PlanRun {
           context_(context),
           call_(call),
           present_(present),
-          collector_(call.is_dry_run, service.options().body_bytes_max()),
+          collector_(call, service.options().body_bytes_max()),
           reads_(service, context, present.index,
-                 [this] { return planning_.held_bytes + collector_.held_bytes; }) {}
+                 [this] { return planning_.held_bytes + collector_.held_bytes + preview_bytes_; }) {
+    }
 
     Awaitable<Result<PlanResult>> run();
     // Returns the result of the first request with the key, which has written at this index.
@@ -65,6 +66,11 @@ class PlanRun {
         const PlanResult& result = collector_.result;
         return (result.has_conflicts && !call_.is_dry_run ? 2U : 1U) * result.response_bytes;
     }
+    // The message and the command each have the values. The response replaces them, and can't be
+    // refused after the write.
+    std::size_t writing_bytes() const {
+        return std::max(2 * collector_.written_bytes, response_bytes());
+    }
     // The front end counts the result and its response from now on.
     PlanResult take_result();
     Problem too_large() const;
@@ -74,6 +80,7 @@ class PlanRun {
     PlanCall& call_;
     const server::Served present_;
     const std::int64_t began_ns_ = server::system_clock().steady_ns();
+    std::size_t preview_bytes_ = 0;  // in a trial: the memory of the dry run's page
     Collector collector_;
     ServiceReads reads_;
     // An undo holds both the old and the new content of each name.
@@ -116,6 +123,9 @@ Awaitable<std::optional<Problem>> PlanRun::find_refusal() {
     whole.to = result.to ? std::optional(server::Moment{*result.to}) : std::nullopt;
     whole.request.items_max = SIZE_MAX;
     PlanRun trial(service_, context_, whole, present_);
+    // The write will have only one charge, and a first charge may be larger than a second one.
+    trial.preview_bytes_ = collector_.held_bytes;
+    reads_.release();
     std::optional<Problem> problem = co_await trial.try_write(result);
     context_.receipt = {};
     if (problem) {
@@ -145,7 +155,7 @@ Awaitable<std::optional<Problem>> PlanRun::try_write(const PlanResult& first_pag
     if (collector_.is_too_large || collector_.change_count == 0) {
         co_return collector_.is_too_large ? std::optional(too_large()) : std::nullopt;
     }
-    if (std::optional<Problem> problem = reads_.check_limits(2 * collector_.written_bytes)) {
+    if (std::optional<Problem> problem = reads_.check_limits(writing_bytes())) {
         co_return problem;
     }
     server::TryTransact trial{co_await take_transaction()};
@@ -289,12 +299,9 @@ Awaitable<std::optional<Problem>> PlanRun::check_unchanged() {
 }
 
 Awaitable<std::optional<Problem>> PlanRun::write() {
-    // The message and the command each have the values. The response replaces them, and can't be
-    // refused after the write.
-    const std::size_t more_bytes = std::max(2 * collector_.written_bytes, response_bytes());
     // A client that has left may have got another result from another node, which its key doesn't
     // record if nothing was written.
-    if (std::optional<Problem> problem = reads_.check_limits(more_bytes)) {
+    if (std::optional<Problem> problem = reads_.check_limits(writing_bytes())) {
         co_return problem;
     }
     server::Transact transact = co_await take_transaction();

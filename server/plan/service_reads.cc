@@ -102,8 +102,11 @@ std::optional<Problem> ServiceReads::charge(std::size_t more_bytes) {
 
 // The plan's calls have their own charges, and the plan alone can use up the share that they need.
 bool ServiceReads::exceeds_memory() const {
-    const auto& pool = *charge_.account()->pool;
-    const std::size_t others_bytes = pool.balance.total() - charge_.bytes();
+    const server::Account& account = *charge_.account();
+    const auto& pool = *account.pool;
+    // The body of a sync is the plan's own memory too.
+    const std::size_t own_bytes = charge_.bytes() + account.balance.of(server::Use::request);
+    const std::size_t others_bytes = std::max(pool.balance.total(), own_bytes) - own_bytes;
     return wanted_bytes_ > pool.limits.bytes_max / 2 ||
            (wanted_bytes_ > pool.limits.bytes_max / 8 && others_bytes < wanted_bytes_ / 2);
 }

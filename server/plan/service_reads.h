@@ -30,6 +30,7 @@ class ServiceReads final : public Reads {
     }
     // Charges the held memory, and this much more. A step of the planner can call it too.
     [[nodiscard]] std::optional<Problem> charge(std::size_t more_bytes = 0);
+    void release() { charge_.set(0); }
     // After a refusal for memory: whether the plan's own size is the cause, so that the node would
     // refuse it again, even if it is idle.
     bool exceeds_memory() const;

@@ -32,6 +32,8 @@ std::vector<FileChange> differences(const StoredValues& before, const StoredValu
         } else if (other->second.expires != value.expires) {
             changes.push_back({rest, value.bytes, value.bytes,
                                value.expires ? " (loses its expiry)" : " (gets an expiry)"});
+        } else if (other->second.lease != value.lease) {
+            changes.push_back({rest, value.bytes, value.bytes, " (changes its lease)"});
         } else if (fsm::are_different(value.type, other->second.type)) {
             changes.push_back({rest, value.bytes, value.bytes, " (gets another type)"});
         }

@@ -277,11 +277,13 @@ bool PlanRun::fits_node() const {
 }
 
 int PlanRun::write() {
+    // A reviewed plan without changes can be outdated too.
+    const bool needs_node = totals_.change_count() > 0 || options_.planned_at != 0;
     options_.planned_at = copy_ != nullptr ? planned_at_ : 0;
     // A dry run must count transactions as the node would, and that needs no checks for a copy.
     PlanWriter writer(options_, session_, changes_.operations(!options_.dry_run || !fits_node()),
                       rest_advice());
-    if (!options_.dry_run && totals_.change_count() > 0 && fits_node()) {
+    if (!options_.dry_run && needs_node && fits_node()) {
         const auto applied =
             call(session_.endpoints, ApplyPlan{request_, planned_at_, options_.comment});
         if (!is_beyond_node(applied.asked)) {

@@ -162,7 +162,15 @@ class JsonReader {
         return add_value_if_complete();
     }
 
-    bool add_value_if_complete() { return value_.is_open() || add(value_.take()) != nullptr; }
+    bool add_value_if_complete() {
+        if (value_.is_open()) {
+            return true;
+        }
+        if (is_in_settings_) {
+            open_.back().value->emplace("type", "other");  // unless the setting names its own
+        }
+        return add(value_.take()) != nullptr;
+    }
 
     bool begin(char bracket) {
         if (is_in_value()) {

@@ -45,8 +45,11 @@ std::optional<Problem> take_sync_values(nlohmann::json& object, const std::strin
                                         bool has_base64_names, plan::Sync::Values& values) {
     for (const auto& [key, member] : object.items()) {
         std::string rest = has_base64_names ? "" : key;
-        if ((has_base64_names && !decode_base64(key, rest)) || rest.empty()) {
-            return invalid("The name " + shown(key) + " is empty, or isn't standard base64.");
+        if (has_base64_names && !decode_base64(key, rest)) {
+            return invalid("The name " + shown(key) + " isn't standard base64.");
+        }
+        if (rest.empty()) {
+            return invalid("The name of a value is empty.");
         }
         Result<plan::Value> value = value_of_setting(member);
         if (!value) {

@@ -211,6 +211,9 @@ Result<Patch> parse_patch(const ApiRequest& request) {
     if (!patch) {
         return patch;
     }
+    if (request.http.count("If-None-Match") != 0) {
+        return invalid("PATCH doesn't support If-None-Match. To create a value, use PUT.");
+    }
     const bool is_conditional = request.if_match.kind != Precondition::Kind::absent;
     Add* const add = std::get_if<Add>(&*patch);
     if (add != nullptr && add->prev_index && is_conditional) {

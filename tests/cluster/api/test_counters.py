@@ -6,7 +6,7 @@ import cluster as harness
 import etcd
 from commands import cairn, done, ports_of
 from folders import refused
-from plans import carry_out, changes_at, transact
+from plans import carry_out, changes_at, ready, transact
 from stores import eventually, expect
 from stream_socket import Socket
 
@@ -117,3 +117,26 @@ def test_the_command(cluster, name):
     refused(cairn(ports, "add", name, "9", "--max", "0"), "beyond its limit", status=4)
     refused(cairn(ports, "add", name, "1.5"), "whole number", status=2)
     assert json.loads(done(cairn(ports, "add", name, "--json")))["value"] == "-7"
+
+
+def test_an_add_ignores_no_condition(cluster, name):
+    client = cluster.nodes[0].client()
+    expect(add(client, name, headers={"If-None-Match": "*"}), 400)
+    expect(client.get(name), 404)
+
+
+def test_a_lock_stays_one(cluster, name):
+    client = cluster.nodes[0].client()
+    client.put(name, "1", ttl="1h", create=True)
+    expect(add(client, name), 200)
+    assert client.get(name).json["lock"]
+
+
+def test_a_new_counter_needs_room(make_cluster):
+    cluster = make_cluster(1).require_tokens()
+    admin, client = ready(cluster), cluster.nodes[0].client()
+    grants = [{"prefix": "team/", "access": "write", "max_bytes": 300}]
+    client.token = admin.request("POST", "/v1/tokens", {"name": "team", "grants": grants}).json["token"]
+    expect(add(client, "team/a"), 200)
+    for refusal in (add(client, "team/b"), transact(client, [{"add": {"name": "team/b", "by": 1}}])):
+        assert refusal.json["reason"] == "grant_full" and "team/" in refusal.json["detail"], refusal

@@ -96,3 +96,12 @@ def test_an_idle_node_never_asks_for_a_retry(make_cluster):
     assert (refusal or {}).get("reason") == copied.json.get("reason"), (refusal, copied)
     done(cairn(ports_of(cluster), "copy", "a/", "b/"))
     assert len(contents(client, "b/")) == 10_000
+
+
+def test_a_dry_run_knows_whether_a_sync_fits(make_cluster):
+    greedy.skip_with_sanitizer()
+    client = ready(greedy.start_with_memory(make_cluster(1, start=False, etcd=True), MEMORY_BYTES))
+    for count, value_bytes in ((10_000, 860), (10_000, 500), (10_000, 10), (8, 1_000_000)):
+        request = {"prefix": f"{value_bytes}/", "values": numbered("", count, "x" * value_bytes)}
+        refusal = carry_out(client, "sync", dry_run=True, **request).get("refusal", {"status": 200})
+        assert send(client, "sync", **request).status == refusal["status"], (count, value_bytes, refusal)

@@ -1,5 +1,6 @@
 """POST /v1/sync makes a folder have the values of a request."""
 import base64
+import concurrent.futures
 import random
 
 import cluster as harness
@@ -29,12 +30,14 @@ def test_spellings_and_types(cluster, name):
     client, p = ready(cluster), f"{name}/"
     body = ('{"prefix":"%s","values":{"ratio":1.10,"big":123456789012345678901,"on":true,"pin":"123","text":"abc",'
             '"db_host":"a","dbHost":"b","value":-0,"list":{"value":[1, 2.0]},"bytes":{"value_base64":"/w=="},'
+            '"before":{"type":"string","value":1},"after":{"value":1,"type":"string"},'
             '"typed":{"value":"no","type":"string"}},"values_base64":{"%s":"x"}}' % (p, base64.b64encode(b"coded").decode()))
     expect(client.request("POST", "/v1/sync", body.encode(), {"Content-Type": "application/json"}), 200)
     assert {rest: (value.get("value"), value.get("type")) for rest, value in listed(client, p).items()} == {
         "ratio": ("1.10", "other"), "big": ("123456789012345678901", "other"), "on": ("true", "other"),
         "pin": ("123", "string"), "text": ("abc", None), "db_host": ("a", None), "dbHost": ("b", None),
-        "value": ("-0", "other"), "list": ("[1,2.0]", None),
+        "value": ("-0", "other"), "list": ("[1,2.0]", "other"),
+        "before": ("1", "string"), "after": ("1", "string"),
         "bytes": (None, None), "typed": ("no", "string"), "coded": ("x", None)}
     assert outline(preview(client, "sync", prefix=p, values={"pin": 123, "on": True}), p) == {"pin": "updated",
                                                                                               "on": "unchanged"}
@@ -98,3 +101,15 @@ def test_the_largest_sync(make_cluster):
     expect(send(client, "sync", prefix="app/", values=numbered("", 10_001, "x")), 409, "too_many_changes")
     assert len(carry_out(client, "sync", prefix="app/", values=numbered("", 10_000, "x"))["changes"]) == 10_000
     assert carry_out(client, "sync", prefix="app/", values=numbered("", 20_000, "x"))["unchanged"] == 10_000
+
+
+def test_two_syncs_at_once_leave_no_mixture(cluster, name):
+    client, p = ready(cluster), f"{name}/"
+    files = ({"x": "1", "y": "0"}, {"x": "0", "y": "1"})
+    clients = [node.client() for node in cluster.nodes[:2]]
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for _ in range(30):
+            write(client, {p + "x": "0", p + "y": "0"})
+            responses = list(pool.map(lambda each, values: send(each, "sync", prefix=p, values=values), clients, files))
+            assert {response.status for response in responses} <= {200, 412}
+            assert contents(client, p) in [values for values, response in zip(files, responses) if response.status == 200]

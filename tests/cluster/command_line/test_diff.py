@@ -54,6 +54,21 @@ def test_a_copy_applies_what_was_reviewed(cluster, name):
         assert contents(client, b) == {"pool": "unreviewed", "stays": ""}
 
 
+def test_a_reviewed_plan_without_changes_can_be_outdated(cluster, name):
+    client, words = ready(cluster), ("copy", f"{name}/a/", f"{name}/b/", "--overwrite", "--planned-at")
+    planned_at = str(write(client, {f"{name}/a/x": "1", f"{name}/b/x": "1"}))
+    assert b"nothing to change" in done(cairn(ports_of(cluster), *words, planned_at))
+    write(client, {f"{name}/b/x": "2"})
+    assert cairn(ports_of(cluster), *words, planned_at).returncode == 4
+
+
+def test_a_lease_is_a_difference(cluster, name):
+    client = ready(cluster)
+    write(client, {f"{name}/lease": "", f"{name}/a/x": "1"})
+    client.put(f"{name}/b/x", "1", lease=f"{name}/lease")
+    assert b"lease" in differences(cairn(ports_of(cluster), "diff", f"{name}/a", f"{name}/b"))
+
+
 def test_an_edit_takes_a_comment(cluster, name, directory):
     client, editor = ready(cluster), pathlib.Path(directory, "editor")
     editor.write_text('#!/bin/sh\necho line >> "$1"\n', encoding="ascii")
