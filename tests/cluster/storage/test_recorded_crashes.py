@@ -155,6 +155,12 @@ def test_old_data_waits_while_the_last_release_leads(make_cluster):
     client = shop.on(cluster.leader([each for each in cluster.nodes if each is not node])).client()
     eventually(lambda: client.put("brief", "", ttl="1s").status < 300, "a value is written")
     eventually(lambda: client.get("brief").status == 404, "it expires")
-    eventually(lambda: node.client().request("POST", "/v1/cluster/upgrade").status == 200, "the upgrade is finished")
+    old_node = next(each for each in cluster.nodes if each is not node)
+    eventually(lambda: old_node.client().request("POST", "/v1/cluster/upgrade").status == 200, "the upgrade is finished")
     cluster.wait_ready()
+    for other in (each for each in cluster.nodes if each is not node):  # the releases list a value with other members
+        other.terminate()
+        other.program = None
+        other.start(told_the_cluster=False)
+        cluster.wait_ready()
     check_values(cluster, recorded_expectations(recording))

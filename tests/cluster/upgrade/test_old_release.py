@@ -30,6 +30,19 @@ def old_cluster(make_cluster, old, *options):
     return cluster.start().require_tokens()
 
 
+def unfinished_cluster(make_cluster, old, size):
+    """Today's nodes with the old release's cluster version. The old program can't read the data of a later one."""
+    cluster = make_cluster(size, start=False)
+    for node in cluster.nodes:
+        node.program = old
+    for node in cluster.start().nodes:
+        node.terminate()
+        node.program = None
+        node.start()
+        cluster.wait_ready()
+    return cluster
+
+
 def finish_upgrade(cluster, old):
     word = "now" if cluster_version_of(old) < int(VERSIONS[-1]) else "already"
     assert f"is {word} {VERSIONS[-1]}" in cairn(cluster, "upgrade", "finish").stdout
@@ -64,13 +77,14 @@ def test_up_back_and_up_again(make_cluster, directory):
                 quiet.append(new_store(cluster, f"step-{step}").with_token())
                 eventually(lambda name=quiet[-1].name: any(path.glob(f"stores/{name}/*/*.backup")), "the store is saved")
             cairn(cluster, "verify", path, program=old)
-        with following(cluster, path, "--all-stores", token=token, program=old):
+        cairn(cluster, "backup", "--all-stores", path, token=token, program=old)
+        with following(cluster, path, "--all-stores", token=token):
             finish_upgrade(cluster, old)
             roll(cluster, harness.binary, loads)
     finally:
         records = [load.stop() for load in loads]
-    cairn(cluster, "backup", "--all-stores", path, token=token, program=old)
-    cairn(cluster, "verify", path, program=old)
+    cairn(cluster, "backup", "--all-stores", path, token=token)
+    cairn(cluster, "verify", path)
     for each in (cluster, restore(make_cluster, cluster, path, "--keep-tokens")):
         for store, record in zip(busy, records):
             record.check(Store(each, store.name, store.token))
@@ -154,7 +168,7 @@ def change_stores(cluster, directory):
 @harness.with_old_release
 def test_an_old_nightly_backup_saves_every_store(make_cluster, directory):
     old, file = old_program(), pathlib.Path(directory, "nightly")
-    cluster = make_cluster().require_tokens()
+    cluster = unfinished_cluster(make_cluster, old, 3).require_tokens()
     shop = new_store(cluster, "shop").with_token()
     change_stores(cluster, directory)
     cairn(cluster, "backup", file, program=old)
@@ -176,7 +190,6 @@ def test_an_old_continuous_backup_goes_on(make_cluster, directory):
     with following(cluster, paths["default"], program=old), following(cluster, paths["shop"], "--store=shop", program=old):
         eventually(lambda: all(any(path.glob("*.backup")) for path in paths.values()), "both have a full backup")
         roll(cluster, harness.binary)
-        cairn(cluster, "upgrade", "finish")
         for name, path in paths.items():
             for _ in range(36):  # a full backup is due after 64 MiB of old and new values
                 Store(cluster, name).write("large", "x" * 1_000_000)
@@ -190,6 +203,7 @@ def test_an_old_continuous_backup_goes_on(make_cluster, directory):
             assert values_of(copy.nodes[0]) == values_of(Store(cluster, name).nodes[0])
             assert "expire" in copy.client().get("a").json
     # Today's command continues the old directory, with changes in a newer format than its full backup.
+    finish_upgrade(cluster, old)
     with following(cluster, paths["default"], "--store=default"):
         new_store(cluster, "later")
         expect(cluster.nodes[0].client().request("PATCH", "/v1/values/c", {"ttl": "1h"}), 200)
@@ -201,7 +215,8 @@ test_an_old_continuous_backup_goes_on.deadline_seconds = 300
 
 @harness.with_old_release
 def test_the_backup_follows_a_restore_by_the_old_release(make_cluster, directory):
-    old, cluster, path = old_program(), make_cluster(1), pathlib.Path(directory, "all")
+    old = old_program()
+    cluster, path = unfinished_cluster(make_cluster, old, 1), pathlib.Path(directory, "all")
     Store(cluster, "default").write("a", "1")
     cairn(cluster, "backup", "--all-stores", path)
     copy = make_cluster(1, start=False)
@@ -218,8 +233,8 @@ def test_the_backup_follows_a_restore_by_the_old_release(make_cluster, directory
 
 @harness.with_old_release
 def test_an_old_client_backs_up_suspended_stores(make_cluster, directory):
-    old, cluster, path = old_program(), make_cluster(1), pathlib.Path(directory, "backup")
-    cluster.wait_for_transactions()
+    old = old_program()
+    cluster, path = unfinished_cluster(make_cluster, old, 1), pathlib.Path(directory, "backup")
     made = {name: new_store(cluster, name) for name in ("early", "late", "resumed")}
     for name in ("early", "resumed"):
         cairn(cluster, "store", "suspend", name)
@@ -255,7 +270,8 @@ test_chart_goes_up_and_back.deadline_seconds = 1200
 
 @harness.with_old_release
 def test_an_old_backup_expires_the_files_of_a_new_one(make_cluster, directory):
-    old, cluster, path = old_program(), make_cluster(1), pathlib.Path(directory, "all")
+    old = old_program()
+    cluster, path = unfinished_cluster(make_cluster, old, 1), pathlib.Path(directory, "all")
 
     def write():
         return red.write("a", "1") and Store(cluster, "default").write("a", "1")
@@ -274,7 +290,8 @@ def test_an_old_backup_expires_the_files_of_a_new_one(make_cluster, directory):
 
 @harness.with_old_release
 def test_an_old_program_continues_a_backup_with_a_failed_stop_and_an_erased_period(make_cluster, directory):
-    old, cluster = old_program(), make_cluster(1)
+    old = old_program()
+    cluster = unfinished_cluster(make_cluster, old, 1)
     node, default = cluster.nodes[0], Store(cluster, "default")
     for path, options in ((pathlib.Path(directory, "all"), ["--all-stores"]),
                           (pathlib.Path(directory, "one"), ["--store=default"])):
