@@ -12,6 +12,7 @@ BODIES = {
     "transact": '{"operations":[{"put":{"name":"app/pool","value":"20"}}]}',
     "undo": """{"indexes":['$index']}""", "revert": """{"prefix":"app/","to":'$index'}""",
     "copy": '{"from":"app/","to":"staging/"}', "rename": '{"from":"staging/","to":"test/"}',
+    "sync": '{"prefix":"shop/","values":{"db/pool":20}}',
     "confirmBackups": '{"ages_ms":{}}', "forget": """{"before":'$index'}""", "transferLeadership": '{"id":2}',
     "addMember": '{"id":4,"raft":"node-4.example:7080"}', "createToken": '{"name":"ops","grants":[{"access":"admin"}]}',
     "createStore": '{"name":"shop"}', "updateStore": '{"max_bytes":10000000}',

@@ -126,7 +126,8 @@ Awaitable<std::optional<Problem>> PlanRun::find_refusal() {
     // The write will have only one charge, and a first charge may be larger than a second one.
     trial.preview_bytes_ = collector_.held_bytes;
     reads_.release();
-    std::optional<Problem> problem = co_await trial.try_write(result);
+    std::optional<Problem> problem = trial.reads_.charge();
+    problem = problem ? problem : co_await trial.try_write(result);
     context_.receipt = {};
     if (problem) {
         problem = trial.with_lasting_cause(std::move(*problem));

@@ -6,7 +6,7 @@ import socket
 
 import cluster as harness
 import greedy
-from commands import cairn, done, ports_of
+from commands import cairn, ports_of
 from greedy import MIB
 from plans import carry_out, contents, numbered, ready, send, write
 from stores import expect
@@ -94,7 +94,7 @@ def test_an_idle_node_never_asks_for_a_retry(make_cluster):
     copied = send(client, "copy", source="a/", to="b/")
     assert (copied.status, copied.json.get("reason")) in ((200, None), (409, "too_many_changes")), copied
     assert (refusal or {}).get("reason") == copied.json.get("reason"), (refusal, copied)
-    done(cairn(ports_of(cluster), "copy", "a/", "b/"))
+    assert cairn(ports_of(cluster), "copy", "a/", "b/").returncode == 0
     assert len(contents(client, "b/")) == 10_000
 
 

@@ -26,7 +26,9 @@ def test_copy_a_folder(cluster, name):
         before, words = prepare_folders(client, folder), ("copy", f"{folder}/a", f"{folder}/b")
         *lines, left_out, summary = lines_of(cairn(ports, *words, "--dry-run", "--diff"), folder)
         assert lines == ["create b/new", "  + 1"] and left_out.startswith("left out b/other ("), (lines, left_out)
-        assert summary == "would create 1, update 0, delete 0; 1 unchanged; 1 left out"
+        counted, _, advice = summary.partition("; --planned-at ")
+        assert counted == "would create 1, update 0, delete 0; 1 unchanged; 1 left out"
+        assert advice.endswith(" applies this plan") or planner != "node", summary
         assert plans.contents(client, f"{folder}/") == before
         refused(cairn(ports, *words), "add --overwrite", status=0)
         assert plans.contents(client, f"{folder}/") == {**before, "b/new": "1"}
