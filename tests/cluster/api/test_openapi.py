@@ -93,6 +93,7 @@ def requests(cluster, name):
         "undo": plan(indexes=[index]), "revert": plan(name=f"reverted/{name}", to=index),
         "copy": plan(**{"from": f"flags/{name}", "to": f"copied/{name}"}),
         "rename": plan(**{"from": f"moved/{name}/", "to": f"renamed/{name}/"}),
+        "sync": plan(prefix=f"synced/{name}/", values={"a": "1"}),
         "evaluateFlag": (b"{}", as_json, name), "evaluateFlags": (b"{}", as_json, ""),
         "putValue": (b'{"value":"x"}', as_json, name), "putBytes": (b"x", {}, name),
         "patchValue": (b'{"ttl":"1h"}', as_json, name),
