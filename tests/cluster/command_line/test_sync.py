@@ -136,12 +136,12 @@ def test_locks_and_leases_are_left_out(cluster, name, directory):
     assert b"without a file" not in done(cairn(ports, "sync", directory, name))
     before = stored(ports, name)
     assert done(cairn(ports, "sync", directory, name, "--prune", "--dry-run")).decode().replace(f"{name}/", "") == (
-        "left out locks/in-file (is a lock)\nleft out locks/migrate (is a lock)\n"
-        "left out session (is the lease of other values)\nnothing to change; 1002 unchanged; 3 left out\n")
+        "left out locks/in-file (is a lock)\nleft out locks/migrate (is a lock)\nleft out locks/same (is a lock)\n"
+        "left out session (is the lease of other values)\nnothing to change; 1001 unchanged; 4 left out\n")
     client.put(f"{name}/promo", "x", ttl="4m")
     lines = done(cairn(ports, "sync", directory, name, "--prune", "--json")).splitlines()
     deleted, first, *_, counts = map(json.loads, lines)
-    assert deleted == {"change": "delete", "name": f"{name}/promo"} and counts["left_out"] == 3, counts
+    assert deleted == {"change": "delete", "name": f"{name}/promo"} and counts["left_out"] == 4, counts
     assert first == {"change": "left_out", "name": f"{name}/locks/in-file", "reason": "is a lock"}
     assert [(rest, value["index"]) for rest, value in stored(ports, name).items()] == [
         (rest, value["index"]) for rest, value in before.items()]
