@@ -108,6 +108,9 @@ TEST_CASE("access: what each route requires") {
             path.starts_with("/v1/history")) {
             return reads ? Needs::read : Needs::write;
         }
+        if (path == "/v1/sync") {
+            return Needs::write;
+        }
         // These plans find nothing to write.
         const bool is_plan = path == "/v1/revert" || path == "/v1/copy" || path == "/v1/rename";
         return path.starts_with("/ofrep/") || is_plan ? Needs::read : Needs::admin;
@@ -122,6 +125,7 @@ TEST_CASE("access: what each route requires") {
             : route.path == "/v1/stores/{name}" && method == "PATCH" ? R"({"max_bytes":1})"
             : method == "PATCH"                                      ? R"({"ttl":"1s"})"
             : route.path == "/v1/txn"    ? R"({"operations":[{"delete":{"name":"a"}}]})"
+            : route.path == "/v1/sync"   ? R"({"prefix":"a/","values":{"synced":"x"}})"
             : route.path == "/v1/undo"   ? R"({"indexes":[1]})"
             : route.path == "/v1/revert" ? R"({"prefix":"a/","to":1})"
             : route.path == "/v1/copy" || route.path == "/v1/rename" ? R"({"from":"a/","to":"ab/"})"
