@@ -26,7 +26,7 @@ struct ChangeLogOptions {
     bool json = false;
 };
 
-// What is special about a change, as a printable phrase. It may be empty.
+// Returns a printable phrase that says what is special about a change. It may be empty.
 std::string note_of(const Json& change) {
     const Json& value =
         string_of(change, "type") == "deleted" ? member_of(change, "prev_value") : change;
