@@ -172,6 +172,7 @@ Awaitable<server::Transact> PlanRun::take_transaction() {
     const std::int64_t now_ns =
         present_.now_utc_ns + server::system_clock().steady_ns() - began_ns_;
     server::Transact transact{{}, call_.guard, fsm::planned_operations_max};
+    transact.audits_checks = !std::holds_alternative<Sync>(call_.request.action);
     transact.transaction =
         co_await service_.worker().run(true, [&] { return collector_.take_transaction(now_ns); });
     co_return transact;

@@ -331,7 +331,9 @@ Claim claim_of(const Transact& call) {
         claim.uses.push_back(use);
     }
     for (const v1::TransactionOperation& operation : call.transaction.operations()) {
-        claim.operations.push_back(audited(operation));
+        if (call.audits_checks || !operation.has_check()) {
+            claim.operations.push_back(audited(operation));
+        }
         if (operation.has_move()) {
             claim.operations.push_back({"delete", fsm::any_from(operation.move())});
         }

@@ -131,6 +131,7 @@ struct Transact {
     v1::Transaction transaction;
     Guard guard;
     int operations_max = fsm::transaction_operations_max;
+    bool audits_checks = true;  // a sync has one for each value that it leaves as it is
 };
 
 std::size_t bytes_of(const Transact& call);

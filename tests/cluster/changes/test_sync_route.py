@@ -4,8 +4,9 @@ import concurrent.futures
 import random
 
 import cluster as harness
+from audit_log import AuditLog
 from plans import carry_out, changes_at, contents, listed, numbered, outline, preview, ready, send, write
-from stores import expect
+from stores import eventually, expect
 
 
 @harness.quick
@@ -113,3 +114,13 @@ def test_two_syncs_at_once_leave_no_mixture(cluster, name):
             responses = list(pool.map(lambda each, values: send(each, "sync", prefix=p, values=values), clients, files))
             assert {response.status for response in responses} <= {200, 412}
             assert contents(client, p) in [values for values, response in zip(files, responses) if response.status == 200]
+
+
+def test_the_audit_log_has_only_what_a_sync_changes(make_cluster):
+    cluster = make_cluster(1, start=False)
+    log = AuditLog(cluster.nodes[0])
+    client = ready(cluster.start())
+    write(client, {"app/same": "1"})
+    carry_out(client, "sync", prefix="app/", values={"new": "1", "same": "1"})
+    (line,) = eventually(lambda: log.lines("app/new"), "the sync is audited")
+    assert "app/same" not in str(line), line
