@@ -191,6 +191,12 @@ struct WorkCounter {
                                     Move::kToFieldNumber, Move::kToBytesFieldNumber}) {
                 add_name(find_field(operation.bytes, field).bytes, false);
             }
+        } else if (operation.number == Operation::kCheckFieldNumber &&
+                   find_field(operation.bytes, Operation::Check::kPermanentCountFieldNumber)
+                           .number != 0) {
+            const std::string_view prefix =
+                name_in(operation.bytes, Operation::Check::kNameBytesFieldNumber);
+            add_range({prefix, end_of_prefix(prefix), true}, false);
         } else {
             add_name(name_in_put(operation.bytes), false);
         }

@@ -17,20 +17,46 @@ Status StateMachine::Quota::check(const Token* sender) const {
     return fits({}, bytes_max) ? Status::ok : Status::store_full;
 }
 
+std::vector<QuotaUse> StateMachine::Quota::uses(const Token* sender) const {
+    std::vector<QuotaUse> found;
+    const auto add = [&](const std::string& prefix, std::uint64_t bytes_max) {
+        found.push_back(
+            {prefix, free_bytes(prefix, bytes_max), {added_bytes(prefix), freed_bytes(prefix)}});
+    };
+    if (sender != nullptr) {
+        for (const Grant& grant : sender->grants) {
+            if (grant.max_bytes != 0) {
+                add(grant.prefix, grant.max_bytes);
+            }
+        }
+    }
+    add({}, machine_.limits_.data_bytes_max);
+    return found;
+}
+
 // From the cheapest question to the most expensive.
 bool StateMachine::Quota::fits(std::string_view prefix, std::uint64_t bytes_max) const {
+    const std::uint64_t added = added_bytes(prefix);
+    if (added == 0 || machine_.values_.usage().bytes + added <= bytes_max) {
+        return true;
+    }
+    const Growth growth{added, freed_bytes(prefix)};
+    return growth.fits(0) || growth.fits(free_bytes(prefix, bytes_max));
+}
+
+std::uint64_t StateMachine::Quota::free_bytes(std::string_view prefix,
+                                              std::uint64_t bytes_max) const {
+    return bytes_max - std::min(bytes_max, machine_.values_.usage_of_prefix(prefix).bytes);
+}
+
+std::uint64_t StateMachine::Quota::added_bytes(std::string_view prefix) const {
     std::uint64_t added = 0;
     for (const Write::Operation& operation : write_.operations) {
         if (operation.action == Write::Action::put && operation.name.starts_with(prefix)) {
             added += bytes_after(operation);
         }
     }
-    if (added == 0 || machine_.values_.usage().bytes + added <= bytes_max) {
-        return true;
-    }
-    const std::uint64_t freed = freed_bytes(prefix);
-    return added <= freed ||
-           machine_.values_.usage_of_prefix(prefix).bytes + added - freed <= bytes_max;
+    return added;
 }
 
 std::string_view StateMachine::Quota::lease_after(const Write::Operation& put) const {

@@ -7,7 +7,9 @@
 
 #include <cstdint>
 #include <string_view>
+#include <vector>
 
+#include "fsm/quota_use.h"
 #include "fsm/state_machine.h"
 #include "fsm/write_engine.h"
 
@@ -25,9 +27,13 @@ class StateMachine::Quota {
 
     // Status::ok, store_full or grant_full. `sender` is null in a cluster without tokens.
     Status check(const Token* sender) const;
+    // One for each limited grant of the sender, and last the store's.
+    std::vector<QuotaUse> uses(const Token* sender) const;
 
  private:
     bool fits(std::string_view prefix, std::uint64_t bytes_max) const;
+    std::uint64_t free_bytes(std::string_view prefix, std::uint64_t bytes_max) const;
+    std::uint64_t added_bytes(std::string_view prefix) const;
     std::string_view lease_after(const Write::Operation& put) const;
     std::uint64_t bytes_after(const Write::Operation& put) const;
     // Of the values with this prefix that the write replaces, deletes, or ends with their lease.

@@ -176,7 +176,7 @@ class StateMachine : public StateSummary {
     friend class SnapshotLoader;
     friend class StateEditor;
     friend Reading read_transaction(const StateMachine& machine, std::string_view command);
-    friend Output try_transaction(const StateMachine& machine, std::string_view command);
+    friend Reading try_transaction(const StateMachine& machine, std::string_view command);
     class EtcdCommands;
     class Interpreter;  // parses commands and carries them out; keeps protobuf out of this header
     class Quota;        // whether a write may grow the data

@@ -52,6 +52,14 @@ Write::Operation decode_add(const OperationMessage::Add& add) {
                          add.has_max() ? add.max() : INT64_MAX}};
 }
 
+Write::Operation decode_check(const OperationMessage::Check& check) {
+    return {.action = Write::Action::check,
+            .name = any_name(check),
+            .condition = Write::Condition::exactly(check.index()),
+            .permanent_count = check.has_permanent_count() ? std::optional(check.permanent_count())
+                                                           : std::nullopt};
+}
+
 // Returns 0 unless the time is after 1970 and fits.
 std::int64_t utc_ns_of(const google::protobuf::Timestamp& time) {
     constexpr std::int64_t ns_per_s = 1'000'000'000;
@@ -71,8 +79,7 @@ Write::Operation decode_operation(const OperationMessage& message) {
                     index == 0 ? Write::Condition() : Write::Condition::exactly(index)};
         }
         case OperationMessage::kCheck:
-            return {Write::Action::check, any_name(message.check()),
-                    Write::Condition::exactly(message.check().index())};
+            return decode_check(message.check());
         case OperationMessage::kGet:
             return {Write::Action::get, any_name(message.get())};
         case OperationMessage::kTouch:
@@ -351,6 +358,9 @@ std::string transaction_fault(const server::v1::Transaction& transaction, int op
         std::string fault = operation_fault(message, operation.name);
         if (fault.empty() && (message.has_touch() || message.has_delete_prefix()) && count > 1) {
             fault = "it must be the only one";
+        } else if (operation.permanent_count &&
+                   (operations_max != planned_operations_max || number != count - 1)) {
+            fault = "only the node's own plans can check a folder";
         } else if (fault.empty() && operation.writes() &&
                    (!written.insert(operation.name).second ||
                     (operation.takes_value && !written.insert(operation.move.from).second))) {
@@ -366,7 +376,7 @@ std::string transaction_fault(const server::v1::Transaction& transaction, int op
 }
 
 Version version_needed(const server::v1::Transaction& transaction) {
-    if (has_computed_puts(transaction)) {
+    if (has_computed_puts(transaction) || checks_folder(transaction)) {
         static_assert(moves_version == counters_version);
         return moves_version;
     }
@@ -385,6 +395,11 @@ Version version_needed(const server::v1::Transaction& transaction) {
 bool has_computed_puts(const server::v1::Transaction& transaction) {
     return std::ranges::any_of(transaction.operations(),
                                [](const auto& each) { return each.has_move() || each.has_add(); });
+}
+
+bool checks_folder(const server::v1::Transaction& transaction) {
+    return !transaction.operations().empty() &&
+           transaction.operations().rbegin()->check().has_permanent_count();
 }
 
 bool only_reads(const server::v1::Transaction& transaction) {
@@ -488,25 +503,29 @@ Reading read_transaction(const StateMachine& machine, std::string_view command) 
     return reading;
 }
 
-Output try_transaction(const StateMachine& machine, std::string_view command) {
-    Output output{.status = Status::invalid, .kind = Output::Kind::transaction};
+Reading try_transaction(const StateMachine& machine, std::string_view command) {
+    Reading reading{.output = {.status = Status::invalid, .kind = Output::Kind::transaction}};
     server::v1::Command parsed;
+    if (!parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
+        return reading;
+    }
     const std::optional<Write> write =
-        parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))
-            ? decode_transaction(parsed.transaction(), machine.version())
-            : std::nullopt;
+        parsed.transaction().transaction().operations().empty()
+            ? Write()
+            : decode_transaction(parsed.transaction(), machine.version());
     const auto needs_state = [](const Write::Operation& each) {
         return each.keeps_expiry || each.takes_value || each.adds;
     };
     if (!write || std::ranges::any_of(write->operations, needs_state)) {
-        return output;
+        return reading;
     }
-    output.status = check_rights(*write, parsed.sender(), *machine.tokens(), machine.version());
-    if (output.status == Status::ok) {
-        output.status = StateMachine::Quota(machine, *write, parsed.comment().size(), false)
-                            .check(machine.tokens()->find(parsed.sender()));
+    reading.output.status =
+        check_rights(*write, parsed.sender(), *machine.tokens(), machine.version());
+    if (reading.output.status == Status::ok) {
+        reading.quotas = StateMachine::Quota(machine, *write, parsed.comment().size(), false)
+                             .uses(machine.tokens()->find(parsed.sender()));
     }
-    return output;
+    return reading;
 }
 
 }  // namespace cairn::fsm

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/quota_use.h"
 #include "fsm/text.h"
 #include "fsm/write_engine.h"
 
@@ -93,6 +94,9 @@ Version version_needed(const server::v1::Transaction& transaction);
 // Whether it has a move or an add. A put with `moved_from` is neither.
 bool has_computed_puts(const server::v1::Transaction& transaction);
 
+// Whether it ends with the check of a folder, which can't stand anywhere else.
+bool checks_folder(const server::v1::Transaction& transaction);
+
 // Whether it has only gets and checks: see read_transaction().
 bool only_reads(const server::v1::Transaction& transaction);
 
@@ -115,16 +119,18 @@ Output transaction_output(const Write& write, const Write::Outcome& outcome,
 // The answer to a transaction that only reads. The values are shared with the state, so that many
 // large answers cost neither memory nor time on its thread.
 struct Reading {
-    Output output;              // as from transaction_output(), but its values are empty
-    std::vector<Bytes> values;  // for each result, or null
+    Output output;                      // as from transaction_output(), but its values are empty
+    std::vector<Bytes> values = {};     // for each result, or null
+    std::vector<QuotaUse> quotas = {};  // only from try_transaction()
 };
 
 // Answers a command that is a transaction of gets and checks from the current state, without an
 // entry. Its idempotency key is ignored. An entry has been applied.
 Reading read_transaction(const StateMachine& machine, std::string_view command);
 
-// Returns only the status that the sender's rights and the quotas give a transaction in this state.
-// Its conditions aren't checked. It must have no move, no add and no put that keeps an expiry.
-Output try_transaction(const StateMachine& machine, std::string_view command);
+// Returns only the status that the sender's rights give a transaction in this state, and what it
+// would take of each quota. Its conditions aren't checked. It may be empty, and must have no move,
+// no add and no put that keeps an expiry.
+Reading try_transaction(const StateMachine& machine, std::string_view command);
 
 }  // namespace cairn::fsm

@@ -177,7 +177,8 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
         return;  // nothing below can fail, so the name needn't be looked up
     }
     const Index current = index_of(operation.name);
-    if (!operation.condition.holds(current)) {
+    if (operation.permanent_count ? !is_folder_as_checked(operation)
+                                  : !operation.condition.holds(current)) {
         fail(operation, operation.name, Reason::condition);
     } else if (operation.failure) {
         fail(operation, operation.name, *operation.failure);
@@ -188,6 +189,22 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
     } else if (deletes_too_many(operation, current != 0)) {
         fail(operation, operation.name, Reason::too_many);
     }
+}
+
+// Locks and heartbeats come and go, so only permanent values count.
+bool StateMachine::WriteEngine::is_folder_as_checked(const Operation& check) const {
+    std::uint64_t permanent_count = 0;
+    std::size_t count = 0;
+    for (auto next = machine_.values_.lower_bound(check.name);
+         next != machine_.values_.end() && next->name().starts_with(check.name); ++next) {
+        const bool is_permanent = next->deadline_ns() == 0 && !next->lease();
+        if (++count > checked_together_max ||
+            (is_permanent && next->index() > check.condition.max)) {
+            return false;
+        }
+        permanent_count += is_permanent ? 1 : 0;
+    }
+    return permanent_count == check.permanent_count;
 }
 
 void StateMachine::WriteEngine::count_new_ties() {

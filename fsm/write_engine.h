@@ -23,6 +23,8 @@ constexpr std::size_t tied_values_max = 10'000;
 // The same for any lease: those of etcd can have more.
 std::size_t tied_values_max_of(std::string_view lease, Version version = latest_version);
 constexpr std::size_t deleted_together_max = 10'000;
+// The check of a folder fails if it has more values, temporary ones included.
+constexpr std::size_t checked_together_max = 40'000;
 // Of the values that a write returns, unless it is only one. From cluster version 6 on.
 constexpr std::size_t returned_bytes_max = std::size_t{4} << 20;
 
@@ -89,6 +91,8 @@ struct Write {
         std::optional<Reason> failure = {};
         Addition addition = {};
         std::int64_t sum = 0;
+        // A check with this is about a prefix: see TransactionOperation.Check.
+        std::optional<std::uint64_t> permanent_count = {};
 
         bool writes() const { return action != Action::check && action != Action::get; }
         // Not for remove_prefix, which is alone in its write.
@@ -181,6 +185,7 @@ class StateMachine::WriteEngine {
     std::vector<std::string_view> names_with(std::string_view prefix) const;
 
     void check(const Operation& operation);
+    bool is_folder_as_checked(const Operation& check) const;
     void count_new_ties();
     void check_lease(const Operation& put);
     void check_kept_lease(const Operation& put);

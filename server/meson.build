@@ -207,9 +207,11 @@ plan_sources = files(
   'plan/rules.cc',
   'plan/searches.cc',
   'plan/service_reads.cc',
+  'plan/steps.cc',
   'plan/sync.cc',
   'plan/undo.cc',
   'plan/undone_moves.cc',
+  'plan/undone_writes.cc',
 )
 
 # the methods of the etcd API

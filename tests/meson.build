@@ -172,6 +172,7 @@ test_files = {
     'unit/server/observe/logging_test.cc',
     'unit/server/observe/metrics_history_test.cc',
     'unit/server/observe/metrics_test.cc',
+    'unit/server/plan/undo_test.cc',
     'unit/server/program/client_limits_test.cc',
     'unit/server/program/initial_cluster_test.cc',
     'unit/server/program/join_test.cc',

@@ -230,7 +230,10 @@ PastList::PastList(const ListQuery& query, Index at_index, bool is_one)
       delimiter_(query.delimiter),
       has_details_(query.details),
       first_(name_after(query.after, query)),
-      end_(is_one ? "" : end_of_prefix(query.prefix)),
+      end_(is_one ? ""
+           : query.last.starts_with(query.prefix) && !query.last.empty()
+               ? std::string(query.last) + '\0'
+               : end_of_prefix(query.prefix)),
       scan_(
           {.names = {first_, end_, true},
            .at_index = at_index,

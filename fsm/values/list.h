@@ -46,6 +46,7 @@ struct ListQuery {
     Kinds only = {};
     std::string_view lease = {};  // only the values that are tied to this one; empty: all
     bool searches_values = true;  // if false, `search` reads only the names
+    std::string_view last = {};   // only for PastList: no later names; empty: no such limit
 };
 
 struct Page {

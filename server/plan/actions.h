@@ -25,12 +25,19 @@ class PageBuilder {
     [[nodiscard]] bool begin(std::string_view name);
     // Returns whether the request selects this name, and notes that the plan has it.
     bool select(std::string_view name);
+    // Returns the rest of the first name under the prefix that the request may select, among those
+    // whose rest is after `after_rest`. None: there is no such name.
+    std::optional<std::string_view> next_selected(
+        std::string_view prefix, const std::optional<std::string>& after_rest) const;
     // Returns the problem if the plan is whole and lacks one of the request's names.
     std::optional<Problem> check_names() const;
-    // Says that there are more names, without one.
-    void end_early() { summary_.next = last_name_; }
+    // Says that the plan goes on after this name, unless the page has ended before.
+    void end_with(const std::string& name) { summary_.next = summary_.next.value_or(name); }
+    // Ends the page if it can't take another name.
+    bool ends_if_full();
+    void set_permanent_count(std::size_t count) { summary_.permanent_count = count; }
 
-    // At most one of these follows for the name.
+    // At most one of these follows for the name, and for each that it joins.
     void add(Item item);
     void add_unchanged(Item item);
     void add_omitted(Item item, const Omission& omission);

@@ -71,6 +71,19 @@ void set_put(const Item& item, std::int64_t now_ns,
 
 }  // namespace
 
+std::size_t written_bytes_of(const Item& item) {
+    const std::size_t operations = 1U + (item.source.empty() ? 0 : 1);
+    return operations * operation_bytes + item.name.size() + item.source.size() +
+           source_of_move(item).size() + content_bytes(item.wanted) +
+           (item.wanted ? item.wanted->lease.or_empty().size() : 0);
+}
+
+bool fits_transaction(std::size_t change_count, std::size_t written_bytes,
+                      std::size_t body_bytes_max) {
+    return written_bytes <= body_bytes_max &&
+           std::cmp_less_equal(change_count, fsm::transaction_operations_max);
+}
+
 bool Collector::add(Item item) {
     const std::size_t name_bytes =
         item.name.size() + item.source.size() + item.moved_from.size() + item.moved_to.size();
@@ -104,7 +117,7 @@ bool Collector::add(Item item) {
     if (is_change) {
         count_change(item);
     } else {
-        if (!is_sync_ || item.reason != Item::Reason::unchanged) {
+        if (sync_ == nullptr || item.reason != Item::Reason::unchanged) {
             item.now.reset();
         }
         item.wanted.reset();
@@ -133,16 +146,13 @@ void Collector::list(Item item) {
 }
 
 void Collector::count_change(const Item& item) {
-    const std::size_t operations = 1U + (item.source.empty() ? 0 : 1);
     change_count += item.change_count();
-    written_bytes += operations * operation_bytes + item.name.size() + item.source.size() +
-                     source_of_move(item).size() + content_bytes(item.wanted) +
-                     (item.wanted ? item.wanted->lease.or_empty().size() : 0);
-    is_too_large = written_bytes > body_bytes_max_ ||
-                   std::cmp_greater(change_count, fsm::transaction_operations_max);
+    written_bytes += written_bytes_of(item);
+    is_too_large = !fits_transaction(change_count, written_bytes, body_bytes_max_);
 }
 
-server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
+server::v1::Transaction Collector::take_transaction(std::int64_t now_ns, Index planned_at,
+                                                    fsm::Version version) {
     server::v1::Transaction transaction;
     transaction.set_omits_prev_values(true);
     transaction.set_spares_leases(true);  // a new tie doesn't change the index of its lease
@@ -157,7 +167,13 @@ server::v1::Transaction Collector::take_transaction(std::int64_t now_ns) {
             }
         }
     }
-    if (is_sync_) {
+    if (const auto count = result.summary.permanent_count; count && version >= fsm::moves_version) {
+        server::v1::TransactionOperation::Check& check =
+            *transaction.add_operations()->mutable_check();
+        fsm::set_any_name(sync_->prefix, check);
+        check.set_index(planned_at);
+        check.set_permanent_count(*count);
+    } else if (sync_ != nullptr) {
         add_checks(transaction);
     }
     return transaction;

@@ -1,4 +1,5 @@
 // Plans a copy or a rename, by comparing the sources with their targets at one moment.
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -18,6 +19,8 @@ class CopyPlanner {
     Procedure<std::optional<Problem>> plan_folder();
 
  private:
+    Procedure<Result<std::optional<ValuePair>>> take_next(
+        ValueCursor& sources, ValueCursor& targets, const std::optional<std::string>& after_rest);
     Item item_of(ValuePair pair) const;
     // A folder that moves up is a part of its target.
     bool is_in_source(const Item& item) const {
@@ -77,16 +80,12 @@ Procedure<std::optional<Problem>> CopyPlanner::plan_folder() {
         problem = Problem{server::Reason::no_such_value,
                           "There are no values under " + server::shown(copy_.from) + "."};
     }
-    while (!problem && (copy_.prunes || !sources.is_at_end())) {
-        // Without `prune`, the other values of the target don't matter.
-        if (!copy_.prunes) {
-            problem = co_await targets.seek(copy_.to + sources.name().substr(copy_.from.size()));
-        }
-        Result<std::optional<ValuePair>> next =
-            problem ? *problem : co_await take_pair(sources, targets);
+    for (std::optional<std::string> rest; !problem;) {
+        Result<std::optional<ValuePair>> next = co_await take_next(sources, targets, rest);
         if (!next || !next->has_value()) {
             co_return next ? std::nullopt : std::optional(next.error());
         }
+        rest = (*next)->rest;
         Item item = item_of(std::move(**next));
         if (!page_.begin(item.name)) {
             break;
@@ -101,9 +100,30 @@ Procedure<std::optional<Problem>> CopyPlanner::plan_folder() {
             }
             add_item(std::move(item));
         }
-        problem = co_await sources.seek({});
     }
     co_return problem;
+}
+
+Procedure<Result<std::optional<ValuePair>>> CopyPlanner::take_next(
+    ValueCursor& sources, ValueCursor& targets, const std::optional<std::string>& after_rest) {
+    const auto of_source = page_.next_selected(copy_.from, after_rest);
+    const auto of_target = page_.next_selected(copy_.to, after_rest);
+    if (!of_source && !of_target) {
+        co_return std::optional<ValuePair>();
+    }
+    std::string first_rest(std::min(of_source.value_or(of_target.value_or("")),
+                                    of_target.value_or(of_source.value_or(""))));
+    // Without `prune`, the other values of the target don't matter.
+    if (!copy_.prunes) {
+        if (std::optional<Problem> problem = co_await sources.seek(copy_.from + first_rest)) {
+            co_return std::move(*problem);
+        }
+        if (sources.is_at_end()) {
+            co_return std::optional<ValuePair>();
+        }
+        first_rest = sources.name().substr(copy_.from.size());
+    }
+    co_return co_await take_pair(sources, targets, first_rest);
 }
 
 Item CopyPlanner::item_of(ValuePair pair) const {

@@ -49,7 +49,8 @@ struct Change {
     std::optional<Value> before = {};  // none: it creates the value
     std::optional<Value> after = {};   // none: it deletes the value
     std::string moved_to = {};         // the name that has got `before`; empty: none
-    bool may_be_move = false;          // see ChangesPage::lacks_moves; read_changes() sets it
+    std::string moved_from = {};       // the name that had `after`
+    bool may_be_move = false;          // it is from before the history recorded moves
 };
 
 // Both ends are included.
@@ -81,7 +82,7 @@ struct Copy {
     bool prunes = false;      // it deletes the targets that have no source
 };
 
-// Makes a folder have these values, all of them permanent.
+// Makes a folder have these values. The empty prefix is the whole store.
 struct Sync {
     using Values = std::map<std::string, Value, std::less<>>;  // by their whole names
 
@@ -90,6 +91,8 @@ struct Sync {
     bool overwrites = true;                // values that differ
     bool prunes = false;                   // it deletes the other values of the folder
     bool allows_empty = false;             // `prunes` without any values
+    // The plan ends with this name, and another request has the later values. Empty: it doesn't.
+    std::string until = {};
 };
 
 using Names = std::set<std::string, std::less<>>;
@@ -153,6 +156,9 @@ struct Item {
     // other name has a change too, which must be in the same transaction.
     std::string moved_from = {};
     std::string moved_to = {};
+    // The next item must be in the same transaction. Only the first of such items is in the order
+    // of the names.
+    bool joins_next = false;
 };
 
 std::string_view name_of(Item::Reason reason);
@@ -162,6 +168,8 @@ struct Summary {
     // has written since.
     std::size_t unchanged_count = 0;
     std::optional<std::string> next = {};  // none: the plan is complete
+    // The values without a TTL or a lease, if the plan of a sync has looked at its whole folder.
+    std::optional<std::size_t> permanent_count = {};
 };
 
 }  // namespace cairn::plan

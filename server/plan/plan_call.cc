@@ -20,8 +20,8 @@ using server::Awaitable;
 using server::Code;
 using server::Reason;
 
-constexpr std::size_t preview_examined_max = 100'000;
-constexpr std::size_t undone_indexes_max = 10'000;  // each takes a read
+constexpr std::size_t page_examined_max = 100'000;
+constexpr std::size_t undone_ranges_max = 10'000;  // each takes a read
 
 Problem changed_since(std::string_view name, std::string_view moment) {
     return {Reason::condition_failed, (name.empty() ? "A value" : server::shown(name)) +
@@ -37,17 +37,18 @@ class PlanRun {
           context_(context),
           call_(call),
           present_(present),
-          collector_(call, service.options().body_bytes_max()),
+          collector_(call.request, call.is_dry_run, service.options().body_bytes_max()),
           reads_(service, context, present.index,
                  [this] { return planning_.held_bytes + collector_.held_bytes + preview_bytes_; }) {
     }
 
     Awaitable<Result<PlanResult>> run();
     // Returns the result of the first request with the key, which has written at this index.
-    Awaitable<PlanResult> replay(Index index);
+    Awaitable<Result<PlanResult>> replay(Index index);
 
  private:
-    Awaitable<std::optional<Problem>> plan();
+    // `written` is for a step that was applied before.
+    Awaitable<std::optional<Problem>> plan(const Names* written = nullptr);
     Awaitable<std::optional<Problem>> resolve(server::Moment moment, Revert& revert);
     Awaitable<std::optional<Problem>> check_same_moment(const Revert& revert, std::int64_t ago_ns);
     // Returns the time of the newest change under the prefix up to that index, or 0.
@@ -56,10 +57,14 @@ class PlanRun {
     Awaitable<std::optional<Problem>> check_unchanged();
     Awaitable<std::optional<Problem>> write();
     Awaitable<server::Transact> take_transaction();
-    // For a dry run that has its first page.
+    // For a dry run that has its first page, or any page if it has steps.
     Awaitable<std::optional<Problem>> find_refusal();
-    // For a run of the whole plan: returns the problem that its write would have.
-    Awaitable<std::optional<Problem>> try_write(const PlanResult& first_page);
+    // These are for a run that the dry run has made, and return the problem of its write.
+    Awaitable<std::optional<Problem>> try_whole(const PlanResult& first_page);
+    Awaitable<std::optional<Problem>> try_page(const PlanResult& page, Steps& steps);
+    Awaitable<Result<server::Forecast>> try_write(std::vector<fsm::Growth> earlier, bool is_last);
+    // Tells the client how to go on.
+    void finish_steps();
     Problem with_lasting_cause(Problem problem) const;
     // A list of conflicts is copied once more, into the body of its problem.
     std::size_t response_bytes() const {
@@ -93,7 +98,8 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
     PlanResult& result = collector_.result;
     if (!problem && call_.is_dry_run) {
         result.index = planning_.index;
-        problem = call_.request.after.empty() ? co_await find_refusal() : std::nullopt;
+        problem =
+            call_.request.after.empty() || call_.steps ? co_await find_refusal() : std::nullopt;
     } else if (!problem && !result.has_conflicts) {
         problem = collector_.is_too_large ? too_large() : co_await check_unchanged();
     }
@@ -106,6 +112,20 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
         co_return with_lasting_cause(std::move(*problem));
     }
     co_return take_result();
+}
+
+void PlanRun::finish_steps() {
+    PlanResult& result = collector_.result;
+    Steps steps = *call_.steps;
+    const bool has_more = result.summary.next || steps.advance();
+    if (call_.is_dry_run) {
+        steps.is_refused = steps.is_refused || result.refusal;
+        result.needs_steps = steps.exceeds_transaction(service_.options().body_bytes_max());
+        result.is_read_only = steps.change_count != 0 && !steps.may_write_some;
+    } else {
+        result.summary.unchanged_count = 0;  // each phase would count them again
+    }
+    result.steps = has_more || call_.is_dry_run ? steps.text() : "";
 }
 
 Problem PlanRun::with_lasting_cause(Problem problem) const {
@@ -127,7 +147,10 @@ Awaitable<std::optional<Problem>> PlanRun::find_refusal() {
     trial.preview_bytes_ = collector_.held_bytes;
     reads_.release();
     std::optional<Problem> problem = trial.reads_.charge();
-    problem = problem ? problem : co_await trial.try_write(result);
+    if (!problem) {
+        problem =
+            co_await (call_.steps ? trial.try_page(result, *call_.steps) : trial.try_whole(result));
+    }
     context_.receipt = {};
     if (problem) {
         problem = trial.with_lasting_cause(std::move(*problem));
@@ -135,7 +158,8 @@ Awaitable<std::optional<Problem>> PlanRun::find_refusal() {
     const bool is_refusal =
         problem &&
         (problem->reason == Reason::too_many_changes || problem->code() == Code::forbidden ||
-         problem->code() == Code::too_large || problem->code() == Code::quota_exceeded);
+         problem->code() == Code::too_large || problem->code() == Code::quota_exceeded ||
+         problem->reason == Reason::condition_failed);
     if (!is_refusal) {
         co_return problem;
     }
@@ -144,7 +168,7 @@ Awaitable<std::optional<Problem>> PlanRun::find_refusal() {
     co_return std::nullopt;
 }
 
-Awaitable<std::optional<Problem>> PlanRun::try_write(const PlanResult& first_page) {
+Awaitable<std::optional<Problem>> PlanRun::try_whole(const PlanResult& first_page) {
     if (first_page.summary.next) {
         if (std::optional<Problem> problem = co_await plan()) {
             co_return problem;
@@ -156,16 +180,52 @@ Awaitable<std::optional<Problem>> PlanRun::try_write(const PlanResult& first_pag
     if (collector_.is_too_large || collector_.change_count == 0) {
         co_return collector_.is_too_large ? std::optional(too_large()) : std::nullopt;
     }
-    if (std::optional<Problem> problem = reads_.check_limits(writing_bytes())) {
+    const Result<server::Forecast> forecast = co_await try_write({}, true);
+    co_return forecast ? std::nullopt : std::optional(forecast.error());
+}
+
+// A step checks only its own names, so the preview is what finds an outdated plan in time.
+Awaitable<std::optional<Problem>> PlanRun::try_page(const PlanResult& page, Steps& steps) {
+    const bool fits = steps.add_page(page.items, service_.options().body_bytes_max());
+    for (const Item& item : page.items) {
+        collector_.add(item);
+        steps.may_write_some =
+            steps.may_write_some || (item.change_count() != 0 && reads_.may_write(item.name));
+    }
+    if (steps.is_refused) {
+        co_return std::nullopt;
+    }
+    if (!fits) {
+        co_return Problem{Reason::too_many_changes,
+                          "The undone moves connect too many values for one transaction; use a "
+                          "revert."};
+    }
+    if (std::optional<Problem> problem = co_await check_unchanged()) {
         co_return problem;
     }
-    server::TryTransact trial{co_await take_transaction()};
+    if (collector_.change_count == 0 && (page.summary.next || steps.change_count == 0)) {
+        co_return std::nullopt;
+    }
+    Result<server::Forecast> forecast = co_await try_write(steps.growths, !page.summary.next);
+    if (!forecast) {
+        co_return forecast.error();
+    }
+    steps.growths = std::move(forecast->growths);
+    steps.frees_first = forecast->needs_freed_space;
+    co_return std::nullopt;
+}
+
+Awaitable<Result<server::Forecast>> PlanRun::try_write(std::vector<fsm::Growth> earlier,
+                                                       bool is_last) {
+    if (std::optional<Problem> problem = reads_.check_limits(writing_bytes())) {
+        co_return std::move(*problem);
+    }
+    server::TryTransact trial{co_await take_transaction(), std::move(earlier), is_last};
     server::Charge working(server::Use::call, service_.open_account(context_));
     if (!working.try_set(working_bytes_of(trial.transact))) {
         co_return server::passing(Reason::overloaded, server::too_much_buffered);
     }
-    const Result<server::Accepted> accepted = co_await service_.call(context_, std::move(trial));
-    co_return accepted ? std::nullopt : std::optional(accepted.error());
+    co_return co_await service_.call(context_, std::move(trial));
 }
 
 Awaitable<server::Transact> PlanRun::take_transaction() {
@@ -173,12 +233,19 @@ Awaitable<server::Transact> PlanRun::take_transaction() {
         present_.now_utc_ns + server::system_clock().steady_ns() - began_ns_;
     server::Transact transact{{}, call_.guard, fsm::planned_operations_max};
     transact.audits_checks = !std::holds_alternative<Sync>(call_.request.action);
-    transact.transaction =
-        co_await service_.worker().run(true, [&] { return collector_.take_transaction(now_ns); });
+    const fsm::Version version = service_.view(context_).version;
+    transact.transaction = co_await service_.worker().run(
+        true, [&] { return collector_.take_transaction(now_ns, planning_.index, version); });
     co_return transact;
 }
 
 PlanResult PlanRun::take_result() {
+    if (call_.steps) {
+        finish_steps();
+    }
+    if (std::holds_alternative<Undo>(call_.request.action)) {
+        std::ranges::sort(collector_.result.items, {}, &Item::name);
+    }
     if (server::Charge* const room = context_.room.charge) {
         room->set_account(context_.account);
         room->set(collector_.held_bytes + response_bytes());
@@ -186,18 +253,15 @@ PlanResult PlanRun::take_result() {
     return std::move(collector_.result);
 }
 
-Awaitable<std::optional<Problem>> PlanRun::plan() {
+Awaitable<std::optional<Problem>> PlanRun::plan(const Names* written) {
     if (planning_.index > present_.index) {
         co_return server::invalid("\"planned_at\" is ahead of this cluster, which is at " +
                                   std::to_string(present_.index) + ".");
     }
     if (const auto* const undo = std::get_if<Undo>(&call_.request.action)) {
-        std::size_t count = 0;
-        for (const IndexRange& range : undo->ranges) {
-            count += std::min<Index>(range.last - range.first, undone_indexes_max) + 1;
-        }
-        if (count > undone_indexes_max) {
-            co_return too_large();
+        if (undo->ranges.size() > undone_ranges_max) {
+            co_return server::invalid("An undo can have " + std::to_string(undone_ranges_max) +
+                                      " indexes and ranges; join some into ranges.");
         }
         if (!undo->ranges.empty() && undo->ranges.back().last > present_.index) {
             co_return Problem{Reason::index_too_old,
@@ -209,10 +273,17 @@ Awaitable<std::optional<Problem>> PlanRun::plan() {
             co_return problem;
         }
     }
+    std::optional<StepFilter> step;
+    if (call_.steps && !call_.is_dry_run) {
+        step.emplace(*call_.steps,
+                     StepFilter::Limits{call_.step_changes_max, service_.options().body_bytes_max(),
+                                        reads_.sure_bytes(), written},
+                     collector_);
+    }
     // One read can lead to a thousand items, each of which is much larger than what was read.
     std::optional<Problem> no_memory;
     const Sink sink = [&](Item item) {
-        const bool takes_more = collector_.add(std::move(item));
+        const bool takes_more = step ? step->add(std::move(item)) : collector_.add(std::move(item));
         no_memory = no_memory ? no_memory : reads_.charge();
         return takes_more && !no_memory;
     };
@@ -220,8 +291,14 @@ Awaitable<std::optional<Problem>> PlanRun::plan() {
     if (no_memory || !summary) {
         co_return no_memory ? *no_memory : summary.error();
     }
-    collector_.result.summary = {summary->unchanged_count,
-                                 call_.is_dry_run ? std::move(summary->next) : std::nullopt};
+    if (step) {
+        // The other steps change the folder too.
+        summary->permanent_count.reset();
+        summary->next = step->next() ? std::max(*step->next(), call_.request.after) : summary->next;
+    } else if (!call_.is_dry_run) {
+        summary->next.reset();
+    }
+    collector_.result.summary = std::move(*summary);
     co_return std::nullopt;
 }
 
@@ -289,8 +366,11 @@ Awaitable<std::optional<Problem>> PlanRun::check_unchanged() {
     if (planning_.index == present_.index) {
         co_return std::nullopt;
     }
-    const Result<std::optional<Change>> change = co_await reads_.run(
-        find_outdating_change(call_.request, planning_, collector_.depended_names, present_.index));
+    // The earlier steps have changed the folder.
+    const bool checks_folder =
+        !call_.steps || (call_.steps->phase == 0 && call_.request.after.empty());
+    const Result<std::optional<Change>> change = co_await reads_.run(find_outdating_change(
+        call_.request, planning_, collector_.depended_names, present_.index, checks_folder));
     if (!change || !change->has_value()) {
         co_return change ? std::nullopt : std::optional(change.error());
     }
@@ -324,7 +404,7 @@ Awaitable<std::optional<Problem>> PlanRun::write() {
 
 // The store keeps only the transaction's outcome. The plan of the moment before it is the same as
 // the first one, unless it has names that were created in between.
-Awaitable<PlanResult> PlanRun::replay(Index index) {
+Awaitable<Result<PlanResult>> PlanRun::replay(Index index) {
     Names written;
     const auto take = [&](Change& change) {
         written.insert(std::move(change.name));
@@ -338,8 +418,16 @@ Awaitable<PlanResult> PlanRun::replay(Index index) {
         call_.to = server::Moment{.utc_ns = planning_.now_ns - *call_.to->ago_ns};
     }
     const bool is_known = hidden && *hidden == 0 && !written.empty();
-    const std::optional<Problem> problem = is_known ? co_await plan() : std::nullopt;
+    const std::optional<Problem> problem = is_known ? co_await plan(&written) : std::nullopt;
     if (!is_known || problem || reads_.charge(response_bytes())) {
+        // The client must not take the plan for complete.
+        if (call_.steps) {
+            Problem lost = problem.value_or(
+                Problem{Reason::index_too_old, "The node can't tell where the next step begins."});
+            lost.detail += " The step was applied at index " + std::to_string(index) + ".";
+            lost.outcome = server::Outcome::unknown;
+            co_return lost;
+        }
         co_return PlanResult{.index = index, .is_truncated = true};
     }
     PlanResult& result = collector_.result;
@@ -357,6 +445,26 @@ Awaitable<PlanResult> PlanRun::replay(Index index) {
 Problem PlanRun::too_large() const {
     return too_many_changes(call_.request,
                             "The changes are too many or too large for one transaction.");
+}
+
+std::optional<Problem> check_steps(const PlanCall& call) {
+    if (!call.steps) {
+        return std::nullopt;
+    }
+    const Steps& steps = *call.steps;
+    if (call.is_dry_run != (steps.phase == 0)) {
+        return server::invalid(
+            R"(Begin a dry run with "steps":true, and pass the "steps" of each response to the )"
+            "next request. The writes begin after the last page.");
+    }
+    if (!call.is_dry_run && (!call.planned_at || (call.to && call.to->utc_ns))) {
+        return server::invalid(
+            R"(A step needs the preview's "index" as "planned_at", and for a revert its "to".)");
+    }
+    if (!call.is_dry_run && steps.is_refused) {
+        return server::invalid("The preview has had a conflict or a refusal; nothing was changed.");
+    }
+    return std::nullopt;
 }
 
 Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& context,
@@ -383,7 +491,7 @@ Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& c
         }
         const server::Receipt receipt = context.receipt;
         PlanRun again(service, context, call, {.index = result->index});
-        PlanResult replayed = co_await again.replay(result->index);
+        Result<PlanResult> replayed = co_await again.replay(result->index);
         context.receipt = receipt;
         co_return replayed;
     }
@@ -392,7 +500,7 @@ Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& c
         co_return server::problem_of(output, *guard.idempotency_key);
     }
     const Result<PlanResult> result = output.status == fsm::Status::ok
-                                          ? Result<PlanResult>(co_await run.replay(output.index))
+                                          ? co_await run.replay(output.index)
                                           : changed_since("", "it was read");
     context.receipt = {.served = server::Served{.index = output.index}, .is_replayed = true};
     co_return result;
@@ -403,12 +511,13 @@ Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& c
 Awaitable<Result<PlanResult>> call_plan(server::Service& service, server::Context& context,
                                         PlanCall call) {
     std::optional<Problem> problem = check(call.request);
+    problem = problem ? problem : check_steps(call);
     problem = problem ? problem : server::check_idempotency_key(call.guard);
     problem = problem ? problem : server::check_comment(call.guard.comment);
     if (problem) {
         co_return std::move(*problem);
     }
-    call.request.examined_max = call.is_dry_run ? preview_examined_max : SIZE_MAX;
+    call.request.examined_max = call.is_dry_run || call.steps ? page_examined_max : SIZE_MAX;
     Result<PlanResult> result = co_await serve(service, context, call);
     server::Receipt& receipt = context.receipt;
     // The receipt of a read would give the audit log an index at which nothing was written.

@@ -9,10 +9,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <vector>
 
+#include "fsm/transaction.h"
 #include "server/base/moment.h"
-#include "server/plan/plan.h"
+#include "server/plan/plan_result.h"
+#include "server/plan/steps.h"
 #include "server/service/service.h"
 
 namespace cairn::plan {
@@ -22,23 +23,10 @@ struct PlanCall {
     std::optional<server::Moment> to = {};  // for Revert::to
     bool is_dry_run = false;
     std::optional<Index> planned_at = {};
+    std::optional<Steps> steps = {};
+    std::size_t step_changes_max = fsm::transaction_operations_max;
     // Its fingerprint is set, and covers all of the above.
     server::Guard guard = {};
-};
-
-struct PlanResult {
-    // The transaction's, or in a dry run the plan's moment. 0: there was nothing to write.
-    Index index = 0;
-    std::optional<Index> to = {};  // of a revert
-    // Only a dry run has their content. Otherwise, conflicts mean that nothing was written.
-    std::vector<Item> items = {};
-    Summary summary = {};
-    bool has_conflicts = false;
-    // On the first page of a dry run: what the whole plan would get for rights, a quota or its
-    // size.
-    std::optional<server::Problem> refusal = {};
-    bool is_truncated = false;       // items are missing, and there is no next page
-    std::size_t response_bytes = 0;  // the items take at most this much as JSON
 };
 
 server::Awaitable<server::Result<PlanResult>> call_plan(server::Service& service,

@@ -76,11 +76,17 @@ std::optional<Problem> check_action(const Copy& copy, const Names& names) {
 }
 
 std::optional<Problem> check_action(const Sync& sync, const Names& names) {
-    if (!fsm::is_storable_name(sync.prefix) || !sync.prefix.ends_with('/')) {
+    if (sync.prefix.empty() ? sync.prunes
+                            : !fsm::is_storable_name(sync.prefix) || !sync.prefix.ends_with('/')) {
         return invalid(R"("prefix" must be a folder that ends with a slash, such as "app/".)");
     }
+    if (!sync.until.empty() && (!sync.until.starts_with(sync.prefix) ||
+                                sync.values->upper_bound(sync.until) != sync.values->end())) {
+        return invalid(
+            R"("until" must be a whole name in the folder, and no value can follow it.)");
+    }
     // The likely cause is a file that a script has failed to read.
-    if (sync.prunes && sync.values->empty() && !sync.allows_empty) {
+    if (sync.prunes && sync.values->empty() && names.empty() && !sync.allows_empty) {
         return invalid(R"("values" is empty, so "prune" would delete the whole folder. If you )"
                        R"(want that, add "allow_empty":true.)");
     }
@@ -149,6 +155,9 @@ std::optional<std::string> folder_read_by(const Request& request) {
     if (request.names) {
         return std::nullopt;
     }
+    if (const auto* const sync = std::get_if<Sync>(&request.action)) {
+        return sync->prunes ? std::optional(sync->prefix) : std::nullopt;
+    }
     const auto* const revert = std::get_if<Revert>(&request.action);
     return revert != nullptr ? revert->prefix : std::nullopt;
 }
@@ -170,10 +179,16 @@ std::string range_text(const IndexRange& range) {
 
 // ---- PageBuilder
 
-bool PageBuilder::begin(std::string_view name) {
-    if (is_sink_full_ || item_count_ == request_.items_max ||
+bool PageBuilder::ends_if_full() {
+    if (is_sink_full_ || item_count_ >= request_.items_max ||
         examined_count_ == request_.examined_max) {
-        end_early();
+        end_with(last_name_);
+    }
+    return summary_.next.has_value();
+}
+
+bool PageBuilder::begin(std::string_view name) {
+    if (ends_if_full()) {
         return false;
     }
     last_name_ = name;
@@ -192,6 +207,19 @@ bool PageBuilder::select(std::string_view name) {
     return found != request_.names->end();
 }
 
+std::optional<std::string_view> PageBuilder::next_selected(
+    std::string_view prefix, const std::optional<std::string>& after_rest) const {
+    if (!request_.names) {
+        return "";
+    }
+    const auto next = after_rest ? request_.names->upper_bound(std::string(prefix) + *after_rest)
+                                 : request_.names->lower_bound(prefix);
+    if (next == request_.names->end() || !next->starts_with(prefix)) {
+        return std::nullopt;
+    }
+    return std::string_view(*next).substr(prefix.size());
+}
+
 std::optional<Problem> PageBuilder::check_names() const {
     if (!request_.names || !request_.after.empty() || summary_.next) {
         return std::nullopt;
@@ -207,7 +235,7 @@ std::optional<Problem> PageBuilder::check_names() const {
 
 void PageBuilder::add(Item item) {
     ++item_count_;
-    is_sink_full_ = !sink_(std::move(item));
+    is_sink_full_ = !sink_(std::move(item)) || is_sink_full_;
 }
 
 void PageBuilder::add_unchanged(Item item) {
@@ -252,20 +280,23 @@ Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning,
 
 Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& request,
                                                                const Planning& planning,
-                                                               const Names& names, Index until) {
+                                                               const Names& names, Index until,
+                                                               bool checks_folder) {
     std::optional<Change> found;
     const std::vector<std::string_view> sorted(names.begin(), names.end());
-    std::optional<Problem> problem =
-        co_await find_changes(planning.reads, sorted, planning.index, until, [&](Change& change) {
+    std::optional<Problem> problem = co_await find_changes(
+        planning.reads, sorted, {"", planning.index, until, true}, [&](Change& change) {
             found = std::move(change);
             return false;
         });
     if (problem) {
         co_return std::move(*problem);
     }
-    if (const std::optional<std::string> folder = folder_read_by(request); folder && !found) {
+    if (const std::optional<std::string> folder = folder_read_by(request);
+        folder && checks_folder && !found) {
+        const bool is_sync = std::holds_alternative<Sync>(request.action);
         const auto take = [&](Change& change) {
-            if (change.before && change.before->index <= planning.index &&
+            if ((is_sync || (change.before && change.before->index <= planning.index)) &&
                 !is_left_alone(request, change)) {
                 found = std::move(change);
             }
@@ -294,7 +325,7 @@ Problem too_many_changes(const Request& request, std::string_view sentence) {
     return {server::Reason::too_many_changes,
             std::string(sentence) +
                 (has_other_options
-                     ? " Send them in parts, with \"names\". Without your other options, this"
+                     ? " Send them in parts, with \"steps\". Without your other options, this"
                      : " This") +
                 " command makes them in steps: cairn " + words +
                 (undo != nullptr && request.skips_conflicts ? " --skip-conflicts" : "")};

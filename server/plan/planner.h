@@ -1,5 +1,4 @@
-// Plans an undo, a revert, a copy, a rename or a sync. It is the only place with their rules: the
-// node runs it for the API, and the command line for plans beyond the node's memory.
+// Plans an undo, a revert, a copy, a rename or a sync. It is the only place with their rules.
 //
 // It has no I/O and no clock, and runs on any thread, one at a time. Arguments by reference must
 // outlive a procedure. An exception of Reads or of the sink reaches the code that has resumed the
@@ -24,8 +23,8 @@ struct Planning {
     Reads& reads;
     Index index = 0;          // the moment of the plan
     std::int64_t now_ns = 0;  // for the time that values have left
-    // An undo holds all changes that it takes back, and fails with Reason::too_many_changes beyond
-    // the limit. The others hold only a few pages.
+    // An undo holds all names that its moves connect, and fails with Reason::too_many_changes
+    // beyond the limit. Otherwise, a plan holds only a few pages.
     std::size_t held_bytes_max = SIZE_MAX;
     std::size_t held_bytes = 0;
 };
@@ -39,10 +38,12 @@ std::optional<Problem> check(const Request& request);
 Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning, const Sink& sink);
 
 // Returns a change after the plan's moment, and up to `until`, that outdates the plan. `names` are
-// those of its items and their sources, except for skipped locks and leases.
+// those of its items and their sources, except for skipped locks and leases. With `checks_folder`,
+// the names count too that a plan of a whole folder has no item for.
 Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& request,
                                                                const Planning& planning,
-                                                               const Names& names, Index until);
+                                                               const Names& names, Index until,
+                                                               bool checks_folder);
 
 // The problem for a plan beyond a limit, which `sentence` names. It adds the command that carries
 // the request out in steps.

@@ -1,5 +1,4 @@
-// What the planner needs from a store. The node and the command line each implement it, with the
-// caller's rights.
+// What the planner needs from a store, with the caller's rights.
 //
 // The planner awaits one read at a time, on the thread that runs it. A read that the caller has no
 // right to must return Reason::not_permitted, because the planner may have another way.
@@ -12,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "fsm/values/name_range.h"
 #include "server/plan/plan.h"
 #include "server/service/problem.h"
 #include "server/store/procedure.h"
@@ -28,6 +28,7 @@ struct ValuesQuery {
     Index at = 0;            // the moment
     // Asks for the values that others are tied to now, whatever `at` is. They need no content.
     bool only_leases = false;
+    std::string last = {};  // no later names; empty: no such limit. Not with `only_leases`
 };
 
 struct ValuesPage {
@@ -41,14 +42,16 @@ struct ChangesQuery {
     Index since = 0;
     Index until = 0;
     bool keys_only = false;  // the values need no content
-    std::string after = {};  // `next` of an earlier page, which may have had another prefix
+    std::string after = {};  // `next` of an earlier page, which may have had other names
+    std::optional<fsm::NameBounds> bounds = {};  // limits the names further
+    std::size_t limit = 1000;
 };
 
 struct ChangesPage {
     std::vector<Change> changes;  // newest first
     std::string next = {};        // empty on the last page
-    std::size_t hidden = 0;       // the changes of a single entry that the caller can't read
-    bool lacks_moves = false;     // that entry is from before the history recorded moves
+    // The changes that the caller can't read, if the query has a single entry and no bounds.
+    std::size_t hidden = 0;
 };
 
 class Reads {
@@ -61,6 +64,7 @@ class Reads {
     virtual Procedure<Result<std::optional<Value>>> get(std::string name,
                                                         std::optional<Index> at) = 0;
     virtual Procedure<Result<ChangesPage>> changes(ChangesQuery query) = 0;
+    virtual bool may_read_all() const = 0;
     virtual bool may_write(std::string_view name) const = 0;
 };
 

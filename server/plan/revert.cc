@@ -49,7 +49,8 @@ Procedure<std::optional<Problem>> RevertPlanner::run() {
     if (!problem && has_own_name && !is_name_first) {
         problem = co_await plan_value();
     }
-    if (problem || has_values_ || !page_.request().after.empty() || prefix == "") {
+    const Request& request = page_.request();
+    if (problem || has_values_ || !request.after.empty() || request.names || prefix == "") {
         co_return problem;
     }
     co_return Problem{server::Reason::no_such_value,
@@ -95,13 +96,18 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_folder() {
     ValueCursor then(planning_.reads, {prefix, after, revert_.to});
     ValueCursor now(planning_.reads, {prefix, after, planning_.index});
     ValueCursor leases(planning_.reads, {.prefix = prefix, .only_leases = true});
-    while (true) {
-        Result<std::optional<ValuePair>> next = co_await take_pair(then, now);
+    for (std::optional<std::string> rest;;) {
+        const std::optional<std::string_view> first_rest = page_.next_selected(prefix, rest);
+        if (!first_rest) {
+            co_return std::nullopt;
+        }
+        Result<std::optional<ValuePair>> next = co_await take_pair(now, then, *first_rest);
         if (!next || !next->has_value()) {
             co_return next ? std::nullopt : std::optional(next.error());
         }
         ValuePair& pair = **next;
-        Item item{prefix + pair.rest, std::move(pair.right), std::move(pair.left)};
+        Item item{prefix + pair.rest, std::move(pair.left), std::move(pair.right)};
+        rest = std::move(pair.rest);
         has_values_ = true;
         if (!page_.begin(item.name)) {
             co_return std::nullopt;

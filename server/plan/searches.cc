@@ -42,26 +42,27 @@ std::string common_prefix(SortedNames names) {
     return {first.begin(), std::ranges::mismatch(first, names.back()).in1};
 }
 
-Procedure<std::optional<Problem>> ValueCursor::seek(std::string_view name) {
+Procedure<std::optional<Problem>> ValueCursor::seek(std::string_view name, std::string_view last) {
     while (true) {
         while (!is_at_end() && this->name() < name) {
             ++position_;
         }
-        if (!is_at_end() || !has_more_) {
+        if (!is_at_end() || !has_more_ || (!last.empty() && query_.after >= last)) {
             co_return std::nullopt;
         }
         // A list can only begin after a name, and this one is shortly before the wanted one.
         if (name.size() > query_.prefix.size() + 1) {
             query_.after = std::max(query_.after, std::string(name.substr(0, name.size() - 1)));
         }
+        query_.last = last;
         Result<ValuesPage> page = co_await reads_.list(query_);
         if (!page) {
             co_return page.error();
         }
         page_ = std::move(*page);
         position_ = 0;
-        has_more_ = page_.next.has_value();
-        query_.after = page_.next.value_or("");
+        has_more_ = page_.next.has_value() || !last.empty();
+        query_.after = page_.next.value_or(query_.last);
     }
 }
 
@@ -72,16 +73,20 @@ Procedure<Result<bool>> ValueCursor::contains(std::string_view name) {
     co_return !is_at_end() && this->name() == name;
 }
 
-Procedure<Result<std::optional<ValuePair>>> take_pair(ValueCursor& left, ValueCursor& right) {
+Procedure<Result<std::optional<ValuePair>>> take_pair(ValueCursor& left, ValueCursor& right,
+                                                      std::string_view first_rest) {
     std::optional<std::string_view> first;
     const auto rest_of = [](const ValueCursor& cursor) {
         return std::string_view(cursor.name()).substr(cursor.prefix().size());
     };
     for (ValueCursor* const cursor : {&left, &right}) {
-        std::optional<Problem> problem =
-            cursor->is_at_end() ? co_await cursor->seek({}) : std::nullopt;
-        if (problem) {
-            co_return std::move(*problem);
+        if (cursor->is_at_end() || rest_of(*cursor) < first_rest) {
+            const std::string name = cursor->prefix() + std::string(first_rest);
+            const std::string last =
+                first ? right.prefix() + left.last_read_name().substr(left.prefix().size()) : "";
+            if (std::optional<Problem> problem = co_await cursor->seek(name, last)) {
+                co_return std::move(*problem);
+            }
         }
         if (!cursor->is_at_end() && (!first || rest_of(*cursor) < *first)) {
             first = rest_of(*cursor);
@@ -160,26 +165,24 @@ Procedure<Result<std::size_t>> read_changes(Reads& reads, ChangesQuery query, Ch
         if (page->hidden != 0) {
             co_return page->hidden;
         }
-        for (Change& change : page->changes) {
-            change.may_be_move = page->lacks_moves;
-        }
         has_more = std::ranges::all_of(page->changes, std::ref(sink)) && !page->next.empty();
         query.after = std::move(page->next);
     }
     co_return std::size_t{0};
 }
 
-Procedure<std::optional<Problem>> find_changes(Reads& reads, SortedNames names, Index since,
-                                               Index until, ChangeSink sink) {
+Procedure<std::optional<Problem>> find_changes(Reads& reads, SortedNames names, ChangesQuery query,
+                                               ChangeSink sink) {
     std::vector<std::pair<SortedNames, std::string>> searches;  // each with its cursor
-    if (!names.empty() && since < until) {
+    if (!names.empty() && query.since < query.until) {
         searches.emplace_back(names, "");
     }
     while (!searches.empty()) {
         const auto [group, after] = std::move(searches.back());
         searches.pop_back();
-        Result<ChangesPage> page =
-            co_await reads.changes({common_prefix(group), since, until, true, after});
+        query.after = after;
+        query.bounds = {std::string(group.front()), std::string(group.back()) + '\0'};
+        Result<ChangesPage> page = co_await reads.changes(query);
         if (!page) {
             co_return page.error();
         }
@@ -195,10 +198,12 @@ Procedure<std::optional<Problem>> find_changes(Reads& reads, SortedNames names, 
         if (page->next.empty()) {
             continue;
         }
-        // If other names under the common prefix change often, longer prefixes leave them out.
-        const bool is_busy = group.size() > 1 && 2 * found_count < page->changes.size();
-        for (const SortedNames part : is_busy ? split_names(group) : std::vector{group}) {
-            searches.emplace_back(part, page->next);
+        // If other names between these change often, narrower searches leave them out.
+        constexpr std::size_t parts_max = 16;
+        const bool is_busy = 2 * found_count < page->changes.size();
+        const std::size_t size = is_busy ? group.size() / parts_max + 1 : group.size();
+        for (std::size_t at = 0; at < group.size(); at += size) {
+            searches.emplace_back(group.subspan(at, std::min(size, group.size() - at)), page->next);
         }
     }
     co_return std::nullopt;

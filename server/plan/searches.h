@@ -22,11 +22,14 @@ class ValueCursor {
  public:
     ValueCursor(Reads& reads, ValuesQuery query) : reads_(reads), query_(std::move(query)) {}
 
-    // Moves to the first value whose name isn't before `name`, or to the end.
-    Procedure<std::optional<Problem>> seek(std::string_view name);
+    // Moves to the first value whose name isn't before `name`, or to the end. With `last`, it
+    // needn't look beyond that name, and can seem to be at the end. That saves passing all later
+    // changes, if the moment is in the past.
+    Procedure<std::optional<Problem>> seek(std::string_view name, std::string_view last = {});
     // These require a seek() since the last take().
     bool is_at_end() const { return position_ == page_.values.size(); }
     const std::string& name() const { return page_.values[position_].first; }
+    const std::string& last_read_name() const { return page_.values.back().first; }
     Value take() { return std::move(page_.values[position_++].second); }
 
     // Whether the list has this name. The names of all calls must ascend.
@@ -48,8 +51,10 @@ struct ValuePair {
     std::optional<Value> right;
 };
 
-// Takes the next pair from both cursors. Returns nullopt at their end.
-Procedure<Result<std::optional<ValuePair>>> take_pair(ValueCursor& left, ValueCursor& right);
+// Takes the next pair whose rest isn't before `first_rest`. Returns nullopt at the end of both
+// cursors. `left` leads, so it should be the one that has values.
+Procedure<Result<std::optional<ValuePair>>> take_pair(ValueCursor& left, ValueCursor& right,
+                                                      std::string_view first_rest);
 
 // Sets Value::is_lease, if there is a value, from a list of leases. The names of all calls ascend.
 Procedure<std::optional<Problem>> mark_lease(ValueCursor& leases, std::string_view name,
@@ -78,9 +83,9 @@ using ChangeSink = std::function<bool(Change&)>;
 // Passes on all pages of the query. Returns ChangesPage::hidden of the first page that has any.
 Procedure<Result<std::size_t>> read_changes(Reads& reads, ChangesQuery query, ChangeSink sink);
 
-// Passes on the changes of these names, without content. Those of one name come newest first.
-Procedure<std::optional<Problem>> find_changes(Reads& reads, SortedNames names, Index since,
-                                               Index until, ChangeSink sink);
+// Passes on the query's changes of these names. Those of one name come newest first.
+Procedure<std::optional<Problem>> find_changes(Reads& reads, SortedNames names, ChangesQuery query,
+                                               ChangeSink sink);
 
 // The longest that all names start with. There is at least one.
 std::string common_prefix(SortedNames names);

@@ -108,7 +108,7 @@ bool ServiceReads::exceeds_memory() const {
     const std::size_t own_bytes = charge_.bytes() + account.balance.of(server::Use::request);
     const std::size_t others_bytes = std::max(pool.balance.total(), own_bytes) - own_bytes;
     return wanted_bytes_ > pool.limits.bytes_max / 2 ||
-           (wanted_bytes_ > pool.limits.bytes_max / 8 && others_bytes < wanted_bytes_ / 2);
+           (wanted_bytes_ > sure_bytes() && others_bytes < wanted_bytes_ / 2);
 }
 
 Value ServiceReads::value_of(const fsm::Value& value) const {
@@ -130,7 +130,8 @@ Procedure<Result<ValuesPage>> ServiceReads::list(ValuesQuery query) {
                       .limit = read_page_size,
                       .search = {},
                       .at = query.only_leases ? std::nullopt : std::optional(Moment{query.at}),
-                      .only = {.leases = query.only_leases}};
+                      .only = {.leases = query.only_leases},
+                      .last = std::move(query.last)};
     Result<fsm::Page> found = co_await await_call(std::move(list));
     if (!found) {
         co_return found.error();
@@ -170,19 +171,21 @@ Procedure<Result<ChangesPage>> ServiceReads::changes(ChangesQuery query) {
                               .since = Moment{query.since},
                               .until = Moment{query.until},
                               .after = fsm::Cursor::parse(query.after),
-                              .limit = read_page_size,
-                              .keys_only = query.keys_only}};
+                              .limit = query.limit,
+                              .keys_only = query.keys_only},
+                             std::move(query.bounds)};
     Result<server::ListChanges::Answer> found = co_await await_call(std::move(find));
     if (!found) {
         co_return found.error();
     }
-    ChangesPage page{
-        {}, found->next ? found->next->format() : "", found->hidden, found->lacks_moves};
+    ChangesPage page{{}, found->next ? found->next->format() : "", found->hidden};
     for (fsm::Event& event : found->changes) {
         Change& change =
             page.changes.emplace_back(Change{std::move(event.name), event.at_index, event.time_ns,
                                              event.attribution, event.expired});
         change.moved_to = event.attribution.move().to;
+        change.moved_from = event.attribution.move().from;
+        change.may_be_move = !event.records_moves;
         if (const fsm::Value* const ended = event.ended()) {
             change.before = value_of(*ended);
         }

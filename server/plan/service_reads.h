@@ -30,6 +30,8 @@ class ServiceReads final : public Reads {
     }
     // Charges the held memory, and this much more. A step of the planner can call it too.
     [[nodiscard]] std::optional<Problem> charge(std::size_t more_bytes = 0);
+    // Returns how much one plan can count on.
+    std::size_t sure_bytes() const { return charge_.account()->pool->limits.bytes_max / 8; }
     void release() { charge_.set(0); }
     // After a refusal for memory: whether the plan's own size is the cause, so that the node would
     // refuse it again, even if it is idle.
@@ -40,6 +42,9 @@ class ServiceReads final : public Reads {
     Procedure<Result<ValuesPage>> list(ValuesQuery query) override;
     Procedure<Result<std::optional<Value>>> get(std::string name, std::optional<Index> at) override;
     Procedure<Result<ChangesPage>> changes(ChangesQuery query) override;
+    bool may_read_all() const override {
+        return context_.caller.allows(fsm::NameUse::of_prefix(fsm::Access::read, ""));
+    }
     bool may_write(std::string_view name) const override {
         return context_.caller.allows({fsm::Access::write, name});
     }

@@ -1,7 +1,9 @@
 // Plans a sync, by comparing the wanted values with those of a folder at one moment.
+#include <algorithm>
 #include <utility>
 
 #include "fsm/text.h"
+#include "fsm/write_engine.h"
 #include "server/plan/actions.h"
 #include "server/plan/searches.h"
 
@@ -16,60 +18,124 @@ class SyncPlanner {
     Procedure<std::optional<Problem>> run();
 
  private:
-    void add_item(Item item);
+    // Takes the next name of either side. Returns an item without a name at the end.
+    Procedure<Result<Item>> take_next();
+    Procedure<Result<bool>> lacks_lease(const Value& wanted);
+    void add_item(Item item, bool has_no_lease);
 
     const Sync& sync_;
     Planning& planning_;
     PageBuilder& page_;
+    const std::string& after_ = page_.request().after;
+    ValueCursor stored_{planning_.reads, {sync_.prefix, after_, planning_.index}};
+    Sync::Values::const_iterator wanted_ = sync_.values->upper_bound(after_);
+    std::optional<std::string> last_rest_;
+    LeaseLookup lease_lookup_{planning_.reads};
 };
 
 Procedure<std::optional<Problem>> SyncPlanner::run() {
-    const std::string& after = page_.request().after;
-    ValueCursor stored(planning_.reads, {sync_.prefix, after, planning_.index});
     ValueCursor leases(planning_.reads, {.prefix = sync_.prefix, .only_leases = true});
-    const auto end = sync_.values->end();
-    for (auto wanted = sync_.values->upper_bound(after); wanted != end || sync_.prunes;) {
-        // Without `prune`, the other values of the folder don't matter.
-        const std::string_view first = sync_.prunes ? std::string_view() : wanted->first;
-        if (std::optional<Problem> problem = co_await stored.seek(first)) {
-            co_return problem;
+    std::size_t stored_count = 0;
+    std::size_t permanent_count = 0;
+    while (true) {
+        Result<Item> item = co_await take_next();
+        if (!item) {
+            co_return item.error();
         }
-        if (wanted == end && stored.is_at_end()) {
+        if (item->name.empty() || !page_.begin(item->name)) {
             break;
         }
-        const bool is_extra =
-            wanted == end || (!stored.is_at_end() && stored.name() < wanted->first);
-        Item item{is_extra ? stored.name() : wanted->first};
-        if (!page_.begin(item.name)) {
-            break;
-        }
-        if (!stored.is_at_end() && stored.name() == item.name) {
-            item.now = stored.take();
-        }
-        if (!is_extra) {
-            item.wanted = wanted++->second;
-        }
-        if (!page_.select(item.name)) {
+        stored_count += item->now ? 1U : 0U;
+        permanent_count += item->now && !item->now->is_temporary() ? 1U : 0U;
+        if (!page_.select(item->name)) {
             continue;
         }
-        if (std::optional<Problem> problem = co_await mark_lease(leases, item.name, item.now)) {
+        if (std::optional<Problem> problem = co_await mark_lease(leases, item->name, item->now)) {
             co_return problem;
         }
-        add_item(std::move(item));
+        const Result<bool> has_no_lease =
+            item->wanted && item->wanted->lease ? co_await lacks_lease(*item->wanted) : false;
+        if (!has_no_lease) {
+            co_return has_no_lease.error();
+        }
+        add_item(std::move(*item), *has_no_lease);
+    }
+    if (!sync_.until.empty()) {
+        page_.end_with(sync_.until);
+    }
+    // The other half of the limit is for locks that are taken meanwhile.
+    if (sync_.prunes && !page_.request().names && after_.empty() && !page_.summary().next &&
+        stored_count <= fsm::checked_together_max / 2) {
+        page_.set_permanent_count(permanent_count);
     }
     co_return std::nullopt;
 }
 
-void SyncPlanner::add_item(Item item) {
+Procedure<Result<Item>> SyncPlanner::take_next() {
+    const bool has_wanted = wanted_ != sync_.values->end();
+    // Without `prune`, the other values of the folder don't matter.
+    const std::optional<std::string_view> rest =
+        sync_.prunes ? page_.next_selected(sync_.prefix, last_rest_) : std::nullopt;
+    if (!has_wanted && !rest) {
+        co_return Item();
+    }
+    std::string first = rest ? sync_.prefix + std::string(*rest) : wanted_->first;
+    first = has_wanted ? std::min(first, wanted_->first) : first;
+    const std::string& last = sync_.prunes ? sync_.until : sync_.values->rbegin()->first;
+    if (!last.empty() && first > last) {
+        co_return Item();
+    }
+    if (std::optional<Problem> problem = co_await stored_.seek(first, last)) {
+        co_return std::move(*problem);
+    }
+    Item item;
+    if (!stored_.is_at_end() && (!has_wanted || stored_.name() <= wanted_->first)) {
+        item.name = stored_.name();
+        item.now = stored_.take();
+    }
+    if (has_wanted && (!item.now || item.name == wanted_->first)) {
+        item.name = wanted_->first;
+        item.wanted = wanted_++->second;
+    }
+    if (page_.request().names && !item.name.empty()) {
+        last_rest_ = item.name.substr(sync_.prefix.size());
+    }
+    co_return item;
+}
+
+Procedure<Result<bool>> SyncPlanner::lacks_lease(const Value& wanted) {
+    const std::string_view name = *wanted.lease;
+    if (const auto own = sync_.values->find(name); own != sync_.values->end()) {
+        co_return own->second.lease || has_expired(own->second, planning_.now_ns);
+    }
+    // Another part of the sync may bring it. Tied values are written last, and fail without it.
+    if (name.starts_with(sync_.prefix) &&
+        (name <= after_ || (!sync_.until.empty() && name > sync_.until))) {
+        co_return false;
+    }
+    const bool is_pruned = sync_.prunes && name.starts_with(sync_.prefix);
+    Value tied = wanted;
+    tied.index = UINT64_MAX;
+    co_return is_pruned ? true : co_await lease_lookup_.has_ended(tied);
+}
+
+void SyncPlanner::add_item(Item item, bool has_no_lease) {
     if (const auto omission = omission_of(page_.request(), item.name, item.now)) {
         page_.add_omitted(std::move(item), *omission);
     } else if (!fsm::is_storable_name(item.name)) {
         page_.add_conflict(std::move(item), Item::Reason::name_too_long,
                            "would have more than 4096 bytes");
+    } else if (has_expired(item.wanted, planning_.now_ns)) {
+        page_.add_omitted(std::move(item), expired_omission);
     } else if (item.now && item.wanted && is_equal(*item.now, *item.wanted)) {
         page_.add_unchanged(std::move(item));
     } else if (item.now && item.wanted && !sync_.overwrites) {
         page_.add_omitted(std::move(item), {Item::Reason::exists, "exists, and differs"});
+    } else if (const auto of_tie = tie_omission(planning_.reads, item.name, item.wanted)) {
+        page_.add_omitted(std::move(item), *of_tie);
+    } else if (has_no_lease) {
+        page_.add_omitted(std::move(item),
+                          {Item::Reason::lease, "would be tied to a lease that doesn't exist"});
     } else {
         page_.add(std::move(item));
     }

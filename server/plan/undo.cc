@@ -7,11 +7,16 @@
 #include "server/plan/actions.h"
 #include "server/plan/searches.h"
 #include "server/plan/undone_moves.h"
+#include "server/plan/undone_writes.h"
 
 namespace cairn::plan {
 namespace {
 
 using server::Reason;
+
+constexpr std::size_t window_names_max = 2'000;
+constexpr std::size_t window_bytes_max = std::size_t{3} << 20;
+constexpr std::size_t listed_names_max = 10'000;
 
 // What becomes of a name.
 struct Fate {
@@ -33,28 +38,41 @@ struct Target {
     bool has_write_between = false;  // one that isn't undone, between two that are
     bool was_changed = true;         // by the undone writes, all together
     bool has_ended_lease = false;    // `then` has one
-    // A name that isn't selected, or isn't on the page, is here for the sake of one that is.
-    bool is_selected = true;
-    bool is_on_page = false;
+    bool is_selected = true;         // otherwise it is here for the sake of a name that is
     Fate fate;
 };
 
+Problem too_large() {
+    return {Reason::too_many_changes,
+            "The undone moves connect too many values for the memory of this node; use a revert."};
+}
+
+// What all windows of one page share.
+struct UndoScope {
+    const Undo& undo;
+    Planning& planning;
+    PageBuilder& page;
+    UndoneWrites writes;
+    std::optional<Names> selected = {};  // with the other names of their moves; none: all
+};
+
+// Plans for a few names in a row. It also reads the names whose fate decides theirs.
 class UndoPlanner {
  public:
-    UndoPlanner(const Undo& undo, Planning& planning, PageBuilder& page)
-        : undo_(undo), planning_(planning), page_(page) {}
+    // `has_all` says that the undo has no other names.
+    UndoPlanner(UndoScope& scope, const Names& window, bool has_all)
+        : scope_(scope), window_(window), has_all_(has_all) {}
 
+    // It fails with Reason::too_many_changes before it has added an item, or not at all.
     Procedure<std::optional<Problem>> run();
+    std::size_t target_count() const { return targets_.size(); }
 
  private:
     using Step = Procedure<std::optional<Problem>>;
 
     Step read_targets();
-    Step read_ranges(ChangeSink sink);
-    Step read_range(IndexRange range, ChangeSink sink);
+    Step read_connected(Names names);
     void add_undone(Change& change);
-    // Returns whether there are names beyond the page.
-    bool keep_page();
     Step find_other_changes();
     void add_other(Change& change);
     Step read_conflicting_values();
@@ -66,7 +84,8 @@ class UndoPlanner {
     // Returns what it means for the other names of its moves, if they can't be taken back.
     std::optional<Fate> fate_of_group(std::string_view name, const Target& target) const;
     void decide();
-    void add_item(const std::string& name, const Target& target);
+    void add_items(const std::string& name);
+    void add_item(std::string_view name, bool joins_next);
     // Returns whether the undo takes the value from `holder` back to `origin`.
     bool moves_back(const UndoneMoves::Member* holder, const UndoneMoves::Member* origin) const;
 
@@ -84,12 +103,17 @@ class UndoPlanner {
     }
     template <class Predicate>
     std::vector<std::string_view> names_if(const Predicate& predicate) const;
-    bool fits_memory() const { return planning_.held_bytes <= planning_.held_bytes_max; }
-    Problem too_large() const;
+    bool fits_memory() const {
+        return planning_.held_bytes <=
+               (window_.size() == 1 ? planning_.held_bytes_max : window_bytes_max);
+    }
 
-    const Undo& undo_;
-    Planning& planning_;
-    PageBuilder& page_;
+    UndoScope& scope_;
+    const Names& window_;
+    const bool has_all_;
+    Planning& planning_ = scope_.planning;
+    PageBuilder& page_ = scope_.page;
+    Names read_names_;
     using Targets = std::map<std::string, Target, std::less<>>;
     Targets targets_;
     UndoneMoves moves_;
@@ -97,110 +121,72 @@ class UndoPlanner {
 };
 
 Procedure<std::optional<Problem>> UndoPlanner::run() {
-    std::optional<Problem> problem = co_await read_targets();
-    const bool has_more = !problem && keep_page();
-    for (const auto step : {&UndoPlanner::find_other_changes, &UndoPlanner::read_conflicting_values,
-                            &UndoPlanner::find_renewals, &UndoPlanner::mark_leases,
-                            &UndoPlanner::find_ended_leases}) {
-        if (!problem) {
-            problem = co_await (this->*step)();
+    for (const auto step : {&UndoPlanner::read_targets, &UndoPlanner::find_other_changes,
+                            &UndoPlanner::read_conflicting_values, &UndoPlanner::find_renewals,
+                            &UndoPlanner::mark_leases, &UndoPlanner::find_ended_leases}) {
+        if (std::optional<Problem> problem = co_await (this->*step)()) {
+            co_return problem;
         }
-    }
-    if (problem) {
-        co_return problem;
     }
     decide();
-    for (const auto& [name, target] : targets_) {
-        if (target.is_on_page && page_.begin(name)) {
-            add_item(name, target);
+    for (const std::string& name : window_) {
+        if (targets_.contains(name) && page_.begin(name)) {
+            add_items(name);
         }
-    }
-    if (has_more) {
-        page_.end_early();
     }
     co_return std::nullopt;
 }
 
-// With Request::names, only the first pass can tell which other names matter.
 UndoPlanner::Step UndoPlanner::read_targets() {
-    std::optional<Problem> problem = co_await read_ranges([this](Change& change) {
-        planning_.held_bytes += change.may_be_move ? unrecorded_.add(change) : moves_.add(change);
-        if (page_.select(change.name)) {
-            add_undone(change);
-        }
-        return fits_memory();
-    });
-    moves_.finish();
-    if (problem || !page_.request().names) {
-        co_return problem;
-    }
-    Names selected = *page_.request().names;
-    moves_.add_groups(selected);
-    Names needed = selected;
-    unrecorded_.add_sources(needed);
-    if (needed.size() != page_.request().names->size()) {
-        problem = co_await read_ranges([&](Change& change) {
-            if (!page_.request().selects(change.name) && needed.contains(change.name)) {
-                add_undone(change);
+    std::optional<Problem> problem = co_await read_connected(window_);
+    if (!problem && !has_all_ && unrecorded_.has_got_any()) {
+        Names sources;
+        problem = co_await scope_.writes.read_all([&](Change& change) {
+            if (unrecorded_.may_be_source(change) && !read_names_.contains(change.name)) {
+                planning_.held_bytes += sizeof(Target) + change.name.size();
+                sources.insert(std::move(change.name));
             }
             return fits_memory();
         });
+        problem = problem ? problem : co_await read_connected(std::move(sources));
+    }
+    if (problem) {
+        co_return problem;
+    }
+    moves_.finish();
+    if (!moves_.has_only([this](std::string_view name) { return targets_.contains(name); })) {
+        co_return Problem{Reason::not_permitted, "The rights of this token have changed."};
     }
     for (auto& [name, target] : targets_) {
-        target.is_selected = selected.contains(name);
+        target.was_changed = !is_same(target.now, target.then);
+        target.is_selected = !scope_.selected || scope_.selected->contains(name);
     }
-    co_return problem;
+    co_return std::nullopt;
 }
 
-UndoPlanner::Step UndoPlanner::read_ranges(ChangeSink sink) {
-    std::optional<Problem> problem;
-    for (auto range = undo_.ranges.rbegin(); range != undo_.ranges.rend() && !problem; ++range) {
-        problem = co_await read_range(*range, sink);
-    }
-    co_return problem;
-}
-
-// It reads one entry at a time, because only then does a node report the hidden changes.
-UndoPlanner::Step UndoPlanner::read_range(IndexRange range, ChangeSink sink) {
-    if (range.last > planning_.index) {
-        // If the index is also ahead of the cluster, the command line gets the node's own error.
-        const Result<std::size_t> read =
-            co_await read_changes(planning_.reads, {"", range.last - 1, range.last},
-                                  [](Change& /*change*/) { return false; });
-        if (!read) {
-            co_return read.error();
+// Each round reads new names, so the limit for the memory ends the loop.
+UndoPlanner::Step UndoPlanner::read_connected(Names names) {
+    while (!names.empty() && fits_memory()) {
+        read_names_.insert(names.begin(), names.end());
+        Names connected;
+        const auto take = [&](Change& change) {
+            const std::string_view lease = change.before ? change.before->lease.or_empty() : "";
+            for (const std::string_view name : {{change.moved_from}, {change.moved_to}, lease}) {
+                if (!name.empty() && !read_names_.contains(name)) {
+                    connected.emplace(name);
+                }
+            }
+            planning_.held_bytes +=
+                change.may_be_move ? unrecorded_.add(change) : moves_.add(change);
+            add_undone(change);
+            return fits_memory();
+        };
+        if (std::optional<Problem> problem = co_await scope_.writes.read(names, false, take)) {
+            co_return problem;
         }
+        names = std::move(connected);
     }
-    bool has_changes = false;
-    const auto take = [&](Change& change) {
-        has_changes = true;
-        return sink(change);
-    };
-    for (Index index = range.last; index >= range.first && range.last <= planning_.index; --index) {
-        const Result<std::size_t> hidden =
-            co_await read_changes(planning_.reads, {"", index - 1, index}, take);
-        if (!hidden) {
-            co_return hidden.error();
-        }
-        if (*hidden != 0) {
-            co_return Problem{Reason::not_permitted,
-                              "This token can't read " + std::to_string(*hidden) +
-                                  " of the changes at index " + std::to_string(index) +
-                                  ", so it can't undo them all; use another token, or cairn revert "
-                                  "for your own folder."};
-        }
-        if (!fits_memory()) {
-            co_return too_large();
-        }
-    }
-    if (has_changes) {
-        co_return std::nullopt;
-    }
-    const Index first = range.last <= planning_.index ? range.first : range.last;
-    co_return Problem{Reason::no_such_value,
-                      "No value was changed at index " + std::to_string(first) +
-                          (range.last > first ? " to " + std::to_string(range.last) : "") +
-                          "; cairn changes lists the indexes, and so does GET /v1/changes."};
+    co_return fits_memory() ? std::nullopt : std::optional(too_large());
 }
 
 // Changes come newest first, and a name can have several in one entry.
@@ -222,41 +208,6 @@ void UndoPlanner::add_undone(Change& change) {
     }
 }
 
-// It also keeps the names whose fate decides that of a name on the page.
-bool UndoPlanner::keep_page() {
-    Names kept;
-    auto next = targets_.upper_bound(page_.request().after);
-    for (; next != targets_.end(); ++next) {
-        if (next->second.is_selected && kept.size() == page_.request().items_max) {
-            break;
-        }
-        if (next->second.is_selected) {
-            next->second.is_on_page = true;
-            kept.insert(kept.end(), next->first);
-        }
-    }
-    const bool has_more = next != targets_.end();
-    for (const auto& [name, target] : targets_) {
-        if (target.is_on_page && target.then && target.then->lease) {
-            kept.emplace(*target.then->lease);
-        }
-    }
-    moves_.add_groups(kept);
-    unrecorded_.add_sources(kept);
-    moves_.add_groups(kept);
-    std::erase_if(targets_, [&](const Targets::value_type& entry) {
-        const auto& [name, target] = entry;
-        const bool is_erased = !kept.contains(name);
-        planning_.held_bytes -=
-            is_erased ? content_bytes(target.now) + content_bytes(target.then) : 0;
-        return is_erased;
-    });
-    for (auto& [name, target] : targets_) {
-        target.was_changed = !is_same(target.now, target.then);
-    }
-    return has_more;
-}
-
 // The conditions of a write wouldn't do: they miss a name that was created and deleted again. Locks
 // change often, so it follows one only if it has replaced a value that can return after it.
 UndoPlanner::Step UndoPlanner::find_other_changes() {
@@ -264,16 +215,15 @@ UndoPlanner::Step UndoPlanner::find_other_changes() {
                                                                 const Target& target) {
         return !plan::omission_of(page_.request(), name, target.then ? target.then : target.now);
     });
-    co_return co_await find_changes(planning_.reads, names, undo_.ranges.front().last,
-                                    planning_.index, [this](Change& change) {
-                                        add_other(change);
-                                        return true;
-                                    });
+    const ChangesQuery query{"", scope_.undo.ranges.front().last, planning_.index, true};
+    co_return co_await find_changes(planning_.reads, names, query, [this](Change& change) {
+        add_other(change);
+        return true;
+    });
 }
 
 void UndoPlanner::add_other(Change& change) {
-    const auto range = std::ranges::lower_bound(undo_.ranges, change.index, {}, &IndexRange::last);
-    if (range != undo_.ranges.end() && range->first <= change.index) {
+    if (scope_.writes.contains(change.index)) {
         return;
     }
     Target& target = targets_.find(change.name)->second;
@@ -310,21 +260,17 @@ UndoPlanner::Step UndoPlanner::read_conflicting_values() {
     for (const auto& [index, names] : names_by_entry) {
         std::size_t missing_count = names.size();
         const auto take = [&](Change& change) {
-            if (change.after && std::ranges::binary_search(names, std::string_view(change.name))) {
+            if (change.after) {
                 planning_.held_bytes += content_bytes(change.after);
                 targets_.find(change.name)->second.now = std::move(change.after);
                 --missing_count;
             }
             return missing_count != 0 && fits_memory();
         };
-        ChangesQuery query{common_prefix(names), index - 1, index};
-        do {
-            Result<ChangesPage> page = co_await planning_.reads.changes(query);
-            if (!page) {
-                co_return page.error();
-            }
-            query.after = std::ranges::all_of(page->changes, take) ? std::move(page->next) : "";
-        } while (!query.after.empty());
+        if (std::optional<Problem> problem =
+                co_await find_changes(planning_.reads, names, {"", index - 1, index}, take)) {
+            co_return problem;
+        }
         if (!fits_memory()) {
             co_return too_large();
         }
@@ -478,9 +424,24 @@ bool UndoPlanner::moves_back(const UndoneMoves::Member* holder,
            wanted(to);
 }
 
-void UndoPlanner::add_item(const std::string& name, const Target& target) {
+// The names that moves connect all come with the first of them.
+void UndoPlanner::add_items(const std::string& name) {
+    const UndoneMoves::Member* const member = moves_.find(name);
+    if (member == nullptr) {
+        add_item(name, false);
+    } else if (const auto& group = moves_.group_of(*member); group.front() == member) {
+        for (const UndoneMoves::Member* const each : group) {
+            add_item(each->name, each != group.back());
+        }
+    }
+}
+
+void UndoPlanner::add_item(std::string_view name, bool joins_next) {
+    const Target& target = targets_.find(name)->second;
     const auto& [kind, cause] = target.fate;
-    Item item{name, target.now, kind == Fate::Kind::omitted ? target.then : wanted(target)};
+    Item item{std::string(name), target.now,
+              kind == Fate::Kind::omitted ? target.then : wanted(target)};
+    item.joins_next = joins_next;
     const bool is_changed_since =
         cause.reason == Item::Reason::changed || cause.reason == Item::Reason::conflict;
     if (is_changed_since && target.conflict && target.conflict->index != 0) {
@@ -518,17 +479,83 @@ std::vector<std::string_view> UndoPlanner::names_if(const Predicate& predicate) 
     return names;
 }
 
-Problem UndoPlanner::too_large() const {
-    return too_many_changes(page_.request(),
-                            "The changes are too large for the memory of this node.");
+// Finds the request's names among the undone changes, and adds the other names of their moves.
+Procedure<std::optional<Problem>> select_names(UndoScope& scope) {
+    Names& selected = scope.selected.emplace(*scope.page.request().names);
+    std::size_t added_bytes = 0;
+    for (Names names = selected; !names.empty();) {
+        Names connected;
+        const auto take = [&](Change& change) {
+            scope.page.select(change.name);
+            for (const std::string& name : {change.moved_from, change.moved_to}) {
+                if (!name.empty() && selected.insert(name).second) {
+                    added_bytes += sizeof(Target) + name.size();
+                    connected.insert(name);
+                }
+            }
+            return added_bytes <= scope.planning.held_bytes_max;
+        };
+        if (std::optional<Problem> problem = co_await scope.writes.read(names, true, take)) {
+            co_return problem;
+        }
+        if (added_bytes > scope.planning.held_bytes_max) {
+            co_return too_large();
+        }
+        names = std::move(connected);
+    }
+    co_return std::nullopt;
+}
+
+// Plans for the names in as many windows as their values need.
+Procedure<std::optional<Problem>> plan_names(UndoScope& scope, Names names, bool has_all) {
+    for (std::size_t size = window_names_max; !names.empty() && !scope.page.ends_if_full();) {
+        size = std::min(size, names.size());
+        const auto end = std::next(names.begin(), static_cast<std::ptrdiff_t>(size));
+        const Names window(names.begin(), end);
+        scope.planning.held_bytes = 0;
+        UndoPlanner planner(scope, window, has_all && end == names.end());
+        const std::optional<Problem> problem = co_await planner.run();
+        if (!problem) {
+            names.erase(names.begin(), end);
+            has_all = false;
+            const bool has_room = scope.planning.held_bytes < window_bytes_max / 3;
+            size = std::min(has_room ? 2 * size : size, window_names_max);
+        } else if (problem->reason == Reason::too_many_changes && size > 1) {
+            size = std::max<std::size_t>(std::min(size, planner.target_count()) / 2, 1);
+        } else {
+            co_return problem;
+        }
+    }
+    co_return std::nullopt;
 }
 
 }  // namespace
 
 Procedure<std::optional<Problem>> plan_action(const Undo& undo, Planning& planning,
                                               PageBuilder& page) {
-    UndoPlanner planner(undo, planning, page);
-    co_return co_await planner.run();
+    const Request& request = page.request();
+    UndoScope scope{undo, planning, page, {undo, planning.reads}};
+    std::optional<Problem> problem =
+        request.after.empty() ? co_await scope.writes.check(planning.index) : std::nullopt;
+    if (!problem && request.names) {
+        problem = co_await select_names(scope);
+        Names later(scope.selected->upper_bound(request.after), scope.selected->end());
+        co_return problem ? problem : co_await plan_names(scope, std::move(later), false);
+    }
+    for (std::string after = request.after; !problem && !page.ends_if_full();) {
+        Result<UndoneWrites::NextNames> next =
+            co_await scope.writes.next_names(after, std::min(request.items_max, listed_names_max));
+        if (!next || next->names.empty()) {
+            co_return next ? std::nullopt : std::optional(next.error());
+        }
+        const bool has_all = after.empty() && !next->has_more;
+        after = *next->names.rbegin();
+        problem = co_await plan_names(scope, std::move(next->names), has_all);
+        if (!next->has_more) {
+            break;
+        }
+    }
+    co_return problem;
 }
 
 }  // namespace cairn::plan

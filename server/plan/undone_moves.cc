@@ -1,7 +1,6 @@
 #include "server/plan/undone_moves.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 namespace cairn::plan {
@@ -28,6 +27,7 @@ std::size_t UndoneMoves::add(const Change& change) {
 }
 
 void UndoneMoves::finish() {
+    std::ranges::sort(steps_, {}, &Step::index);
     find_groups();
     follow_values();
     steps_ = {};
@@ -55,6 +55,7 @@ void UndoneMoves::find_groups() {
                 std::ranges::copy(neighbors.at(next), std::back_inserter(reached));
             }
         }
+        std::ranges::sort(group, {}, &Member::name);
     }
 }
 
@@ -89,18 +90,8 @@ const UndoneMoves::Member* UndoneMoves::find(std::string_view name) const {
     return found == members_.end() || found->second.group == 0 ? nullptr : &found->second;
 }
 
-void UndoneMoves::add_groups(Names& names) const {
-    std::set<std::size_t> numbers;
-    for (const std::string& name : names) {
-        if (const Member* const found = find(name)) {
-            numbers.insert(found->group);
-        }
-    }
-    for (const std::size_t number : numbers) {
-        for (const Member* const each : groups_[number - 1]) {
-            names.emplace(each->name);
-        }
-    }
+bool UndoneMoves::has_only(const std::function<bool(std::string_view)>& is_allowed) const {
+    return std::ranges::all_of(members_, [&](const auto& each) { return is_allowed(each.first); });
 }
 
 // ---- UnrecordedMoves
@@ -118,27 +109,15 @@ std::size_t UnrecordedMoves::add(const Change& change) {
     }
     if (after) {
         entry->second.push_back({hash(*after->bytes), Content::Kind::got});
+        got_.insert(entry->second.back().hash);
     }
     return 2 * sizeof(Content) + (is_new ? name_overhead_bytes + change.name.size() : 0);
 }
 
-void UnrecordedMoves::add_sources(Names& names) const {
-    std::set<std::size_t> got;
-    for (const auto& [name, contents] : contents_) {
-        for (const Content& content : contents) {
-            if (content.kind == Content::Kind::got && names.contains(name)) {
-                got.insert(content.hash);
-            }
-        }
-    }
-    const auto is_source = [&got](const Content& content) {
-        return content.kind != Content::Kind::got && got.contains(content.hash);
-    };
-    for (const auto& [name, contents] : contents_) {
-        if (std::ranges::any_of(contents, is_source)) {
-            names.insert(name);
-        }
-    }
+bool UnrecordedMoves::may_be_source(const Change& change) const {
+    return change.may_be_move && !change.is_expiry && change.before &&
+           (!change.after || *change.before->bytes != *change.after->bytes) &&
+           got_.contains(std::hash<std::string_view>()(*change.before->bytes));
 }
 
 void UnrecordedMoves::leave(std::string_view name) {

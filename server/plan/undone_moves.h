@@ -6,6 +6,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,15 +28,20 @@ class UndoneMoves {
         const Member* origin = nullptr;
     };
 
-    // Takes all undone changes, newest first. Returns the bytes that it now holds more.
+    // Takes the undone changes of whole groups, those of each name newest first. Returns the bytes
+    // that it now holds more.
     std::size_t add(const Change& change);
     // Call it once, after the last add() and before the functions below.
     void finish();
 
     // Returns null unless a move has this name.
     const Member* find(std::string_view name) const;
-    // Adds the other members of their groups to the names.
-    void add_groups(Names& names) const;
+    // Returns whether the predicate holds for each name of a move.
+    bool has_only(const std::function<bool(std::string_view)>& is_allowed) const;
+    // In the order of their names.
+    const std::vector<const Member*>& group_of(const Member& member) const {
+        return groups_[member.group - 1];
+    }
 
  private:
     struct Step {
@@ -61,8 +67,9 @@ class UnrecordedMoves {
     // holds more.
     std::size_t add(const Change& change);
 
-    // Adds the names that have lost a content which one of the names has got.
-    void add_sources(Names& names) const;
+    bool has_got_any() const { return !got_.empty(); }
+    // Returns whether the change has lost a content which an added one has got.
+    bool may_be_source(const Change& change) const;
     // Says that the undo doesn't give this name its value back.
     void leave(std::string_view name);
     // After all calls of leave(), returns a name whose only copy the change of `name` may destroy.
@@ -77,6 +84,7 @@ class UnrecordedMoves {
     };
 
     std::map<std::string, std::vector<Content>, std::less<>> contents_;
+    std::set<std::size_t> got_;  // hashes
     std::map<std::pair<std::size_t, Content::Kind>, std::string_view> left_;
 };
 

@@ -17,6 +17,23 @@ std::vector<fsm::NameBounds> readable_ranges(const Caller& caller, const std::st
                                      : std::vector<fsm::NameBounds>();
 }
 
+// `bounds` has an end, or is open.
+std::vector<fsm::NameBounds> within(const fsm::NameBounds& bounds,
+                                    std::vector<fsm::NameBounds> ranges) {
+    const fsm::NameRange limit{bounds.first, bounds.end, true};
+    std::vector<fsm::NameBounds> parts;
+    for (fsm::NameBounds& each : ranges) {
+        const fsm::NameRange range{each.first, each.end};
+        const std::string_view first = std::max(range.first, limit.first);
+        if (!range.ends_after(first) || !limit.ends_after(first)) {
+            continue;
+        }
+        const bool is_cut = !range.is_one() && (range.is_open() || !limit.ends_after(range.end));
+        parts.push_back({std::string(first), is_cut ? bounds.end : each.end});
+    }
+    return parts;
+}
+
 bool is_one_entry(const ListChanges& query) {
     return query.by.empty() && query.since && query.until && !query.since->utc_ns &&
            !query.until->utc_ns && query.since->index + 1 == query.until->index;
@@ -32,8 +49,10 @@ Result<ListChanges> query_of(FindChanges& call, const Terms& terms) {
     ListChanges query = call.query;
     query.ranges = readable_ranges(terms.caller, call.prefix);
     call.is_permitted = !query.ranges.empty();
-    if (is_one_entry(query) || !call.is_permitted) {
+    if ((is_one_entry(query) && !call.bounds) || !call.is_permitted) {
         query.ranges = {fsm::NameBounds::of_prefix(call.prefix)};
+    } else if (call.bounds) {
+        query.ranges = within(*call.bounds, std::move(query.ranges));
     }
     return query;
 }
@@ -56,8 +75,6 @@ Result<ListChanges::Answer> result_of(const FindChanges& call, ListChanges::Answ
     for (fsm::Event& event : answer.changes) {
         hide_unreadable_move(context.caller, event.attribution);
     }
-    answer.lacks_moves = is_one_entry(call.query) && !answer.changes.empty() &&
-                         !answer.changes.front().records_moves;
     if (answer.changes.empty() && !answer.next && !call.query.after) {
         answer.hidden = 0;  // the entry is none of the caller's business
     }

@@ -12,7 +12,9 @@ namespace cairn::server {
 // transaction would be wrong.
 struct FindChanges {
     std::string prefix;
-    ListChanges query;          // without ranges
+    ListChanges query;  // without ranges
+    // Limits the names further. Nothing counts as hidden then.
+    std::optional<fsm::NameBounds> bounds = {};
     bool is_permitted = false;  // set by query_of()
 };
 

@@ -364,14 +364,44 @@ Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& ans
 
 // ---- TryTransact
 
+namespace {
+
+Result<Forecast> forecast_of(const TryTransact& call, std::vector<fsm::QuotaUse>& quotas,
+                             const Caller& caller) {
+    std::uint64_t& store_free_bytes = quotas.back().free_bytes;
+    store_free_bytes = std::min(store_free_bytes, caller.store().view->cluster_free_bytes.load());
+    Forecast forecast{call.earlier};
+    forecast.growths.resize(quotas.size());
+    for (std::size_t i = 0; i < quotas.size(); ++i) {
+        const fsm::QuotaUse& use = quotas[i];
+        fsm::Growth& growth = forecast.growths[i];
+        growth.added_bytes += use.growth.added_bytes;
+        growth.freed_bytes += use.growth.freed_bytes;
+        forecast.needs_freed_space =
+            forecast.needs_freed_space || growth.added_bytes > use.free_bytes;
+        if (call.is_last && !growth.fits(use.free_bytes)) {
+            return i + 1 == quotas.size()
+                       ? problem_of({.status = fsm::Status::store_full}, {})
+                       : grant_problem({.status = fsm::Status::grant_full}, {use.prefix}, caller);
+        }
+    }
+    return forecast;
+}
+
+}  // namespace
+
 std::size_t bytes_of(const TryTransact& call) {
     return bytes_of(call.transact);
 }
 
 Result<Write> query_of(TryTransact& call, const Terms& terms) {
-    Result<Write> write =
-        encode_write(call.transact.transaction, {.comment = call.transact.guard.comment}, terms,
-                     call.transact.operations_max);
+    Result<Write> write = Write();
+    if (call.transact.transaction.operations().empty()) {
+        fsm::encode_transaction({}, write->command, {});
+    } else {
+        write = encode_write(call.transact.transaction, {.comment = call.transact.guard.comment},
+                             terms, call.transact.operations_max);
+    }
     if (write) {
         write->only_reads = write->is_trial = true;
     }
@@ -382,13 +412,10 @@ Claim claim_of(const TryTransact& /*call*/) {
     return {};
 }
 
-Result<Accepted> result_of(const TryTransact& call, Write::Answer& answer, const Context& context) {
+Result<Forecast> result_of(const TryTransact& call, Write::Answer& answer, const Context& context) {
     const v1::Transaction& transaction = call.transact.transaction;
     if (answer.output.status == fsm::Status::ok) {
-        return Accepted();
-    }
-    if (answer.output.status == fsm::Status::grant_full) {
-        return grant_problem(answer.output, put_names(transaction), context.caller);
+        return forecast_of(call, answer.quotas, context.caller);
     }
     if (answer.output.status == fsm::Status::forbidden) {
         for (const fsm::NameUse& use : fsm::uses_of(transaction)) {

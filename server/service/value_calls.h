@@ -143,17 +143,22 @@ Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& ans
                                         const Context& context);
 
 // Asks whether the caller's rights and the quotas allow a transaction now, without its conditions.
-// It writes nothing, and isn't audited.
+// The transaction may be empty. It writes nothing, and isn't audited.
 struct TryTransact {
     Transact transact;
+    std::vector<fsm::Growth> earlier = {};  // Forecast::growths of the transactions before it
+    bool is_last = true;                    // only the sum of all transactions has to fit a quota
 };
 
-struct Accepted {};
+struct Forecast {
+    std::vector<fsm::Growth> growths;  // of all transactions so far, for each quota
+    bool needs_freed_space = false;    // they exceed a quota unless they free space first
+};
 
 std::size_t bytes_of(const TryTransact& call);
 Result<Write> query_of(TryTransact& call, const Terms& terms);
 Claim claim_of(const TryTransact& call);
-Result<Accepted> result_of(const TryTransact& call, Write::Answer& answer, const Context& context);
+Result<Forecast> result_of(const TryTransact& call, Write::Answer& answer, const Context& context);
 
 // A set, update or delete of the AtomicValue protocol, without unknown fields.
 struct WriteInput {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fsm/access/tokens.h"
+#include "fsm/quota_use.h"
 #include "fsm/types.h"
 #include "fsm/values/list.h"
 #include "fsm/values/name_range.h"
@@ -66,6 +67,7 @@ struct Write {
         fsm::Output output;
         WriteTiming timing;                        // also after a failure
         std::vector<fsm::Bytes> read_values = {};  // with only_reads: see fsm::Reading
+        std::vector<fsm::QuotaUse> quotas = {};    // likewise
         // It has continued the wait of an earlier request, and has ended without an attempt.
         bool has_only_waited = false;
     };
@@ -99,7 +101,8 @@ struct Get {
 struct List {
     // The result points into this query.
     fsm::ListQuery page() const {
-        return {prefix, after, limit, delimiter, search, details, only, lease, searches_values};
+        return {prefix,  after, limit, delimiter,       search,
+                details, only,  lease, searches_values, last};
     }
 
     std::string prefix;
@@ -113,6 +116,7 @@ struct List {
     fsm::Kinds only = {};
     std::string lease = {};
     bool searches_values = true;
+    std::string last = {};
 
     using Answer = fsm::Page;
 };
@@ -143,7 +147,6 @@ struct ListChanges {
         std::optional<fsm::Cursor> next;         // there may be more
         std::optional<fsm::TimedCursor> oldest;  // the page ends because the history does
         std::size_t hidden = 0;                  // set by the service, see history_calls.h
-        bool lacks_moves = false;  // likewise: it lists one entry, from before fsm::moves_version
     };
 };
 

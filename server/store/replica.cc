@@ -298,6 +298,8 @@ void Replica::show_state() {
                                  quota_bytes < host_.data_bytes_max &&
                                  quota_bytes <= reported_.data_bytes + host_.free_data_bytes();
     view_.nearer_quota_bytes.store(is_quota_nearer ? quota_bytes : 0, std::memory_order_relaxed);
+    view_.cluster_free_bytes.store(host_.free_data_bytes(), std::memory_order_relaxed);
+    view_.version.store(summary().version(), std::memory_order_relaxed);
     has_caught_up_ = has_caught_up();
     view_.loaded.store(loaded_values(), std::memory_order_relaxed);
     if (is_damaged_ && has_caught_up_) {

@@ -43,6 +43,8 @@ struct StoreView {
     std::atomic<std::uint64_t> founding_id{0};
     // The store's quota if that leaves less capacity than the limit for all stores; otherwise 0.
     std::atomic<std::uint64_t> nearer_quota_bytes{0};
+    std::atomic<std::uint64_t> cluster_free_bytes{UINT64_MAX};  // under that limit
+    std::atomic<fsm::Version> version{0};
     std::atomic<LoadedValues> loaded{LoadedValues::none};
     // For streams, see freshness.h. The time is steady.
     std::atomic<bool> is_cut_off{false};

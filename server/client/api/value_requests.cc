@@ -253,7 +253,6 @@ bool ChangePage::read(const Json& json) {
     next = string_of(json, "next");
     oldest = member_of(json, "oldest");
     hidden = number_of(json, "hidden");
-    lacks_moves = member_of(json, "moves_unknown") == true;
     return changes.is_array();
 }
 

@@ -221,7 +221,6 @@ struct ChangePage {
     std::string next;          // empty on the last page
     Json oldest;               // null unless the page ends where the history begins
     std::uint64_t hidden = 0;  // changes of a single entry that the token can't read
-    bool lacks_moves = false;  // that entry is from before the history recorded moves
 
     bool read(const Json& json);
 };

@@ -14,10 +14,10 @@
 #include "server/client/api/call.h"
 #include "server/client/commands/commands.h"
 #include "server/client/commands/flags.h"
+#include "server/client/plans/plan_options.h"
 #include "server/client/session/connection.h"
 #include "server/client/session/curl.h"
 #include "server/client/session/session.h"
-#include "server/client/values/plan_writer.h"
 #include "server/settings/environment.h"
 
 namespace cairn::client {

@@ -3,9 +3,7 @@
 
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/history/plan_run.h"
-#include "server/client/values/plan_writer.h"
-#include "server/plan/plan.h"
+#include "server/client/history/plan_command.h"
 #include "server/settings/cli_option.h"
 
 namespace cairn::client {
@@ -49,14 +47,14 @@ class CopyCommand final : public ClusterCommand {
     bool writes() const override { return !options_.dry_run; }
 
     int run(Session& session) override {
-        plan::Copy copy = copy_;
+        CopyAction copy = copy_;
         if (copy.is_folder() || !is_value(session)) {
             copy.from = as_folder(copy.from);
             copy.to = as_folder(copy.to);
         } else if (copy.to.ends_with('/')) {
             copy.to += copy.from.substr(copy.from.rfind('/') + 1);
         }
-        return run_plan({.action = copy, .restores_ttls = restores_ttls_}, options_, session);
+        return run_plan(copy, restores_ttls_, options_, session);
     }
 
     bool is_value(Session& session) const {
@@ -68,7 +66,7 @@ class CopyCommand final : public ClusterCommand {
         return static_cast<bool>(found);
     }
 
-    plan::Copy copy_;  // as the user has written it
+    CopyAction copy_;  // as the user has written it
     bool restores_ttls_ = true;
     PlanOptions options_;
 };

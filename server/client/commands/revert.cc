@@ -5,11 +5,9 @@
 #include "server/base/moment.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/commands/command.h"
-#include "server/client/history/plan_run.h"
+#include "server/client/history/plan_command.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/values/listing.h"
-#include "server/client/values/plan_writer.h"
-#include "server/plan/plan.h"
 
 namespace cairn::client {
 namespace {
@@ -45,11 +43,11 @@ class RevertCommand final : public ClusterCommand {
     bool writes() const override { return !options_.dry_run; }
 
     int run(Session& session) override {
-        plan::Revert revert{.prefix = as_folder(name_), .to = index_of_moment(session)};
+        RevertAction revert{.prefix = as_folder(name_), .to = index_of_moment(session)};
         if (revert.prefix != name_) {
             choose_value_or_folder(revert, session);
         }
-        return run_plan({.action = revert, .restores_ttls = restores_ttls_}, options_, session);
+        return run_plan(revert, restores_ttls_, options_, session);
     }
 
     // Only an index is sure to mean the same moment in each request.
@@ -72,7 +70,7 @@ class RevertCommand final : public ClusterCommand {
 
     // A name without a slash means what it was at that moment: a value, a folder, or both. If it
     // was neither, it means the folder if that exists now.
-    void choose_value_or_folder(plan::Revert& revert, Session& session) const {
+    void choose_value_or_folder(RevertAction& revert, Session& session) const {
         const std::string at = std::to_string(revert.to);
         const auto value = call(session.endpoints, GetValue{.name = name_, .at = at});
         if (value.asked.reply.status == 403) {

@@ -4,7 +4,6 @@
 #include "server/client/commands/command.h"
 #include "server/client/files/folder_options.h"
 #include "server/client/import/input.h"
-#include "server/client/values/plan_writer.h"
 #include "server/settings/options.h"
 
 namespace cairn::client {
@@ -41,7 +40,7 @@ class SyncCommand final : public ClusterCommand {
         if (app.count("PREFIX") + app.count("--prefix") == 0) {
             throw CLI::RequiredError("PREFIX");
         }
-        writing_.prefix = options_.prefix = as_folder(options_.prefix);
+        options_.prefix = as_folder(options_.prefix);
         options_.dry_run = writing_.dry_run;
         check_exclude_patterns(options_);
         std::error_code unknown;  // reading reports a path that can't be used

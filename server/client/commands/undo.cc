@@ -8,23 +8,17 @@
 #include "server/client/commands/command.h"
 #include "server/client/history/changes.h"
 #include "server/client/history/last_write.h"
-#include "server/client/history/plan_run.h"
+#include "server/client/history/plan_command.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
-#include "server/client/values/plan_writer.h"
-#include "server/plan/plan.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/operand_list.h"
 
 namespace cairn::client {
 namespace {
 
-using plan::IndexRange;
-
 // Reads "11" or "11-14".
 server::Expected<IndexRange> parse_index_range(const std::string& text) {
-    // Each index takes a request.
-    constexpr std::uint64_t indexes_max = 1'000'000;
     const auto parse = server::whole_number<std::uint64_t>(1, UINT64_MAX);
     const std::size_t dash = text.find('-');
     const auto first = parse(text.substr(0, dash));
@@ -32,10 +26,6 @@ server::Expected<IndexRange> parse_index_range(const std::string& text) {
     if (!first || !last || *first > *last) {
         return server::parse_error(server::in_quotes(text) +
                                    " is not an index such as 11, or a range such as 11-14");
-    }
-    if (*last - *first >= indexes_max) {
-        return server::parse_error(server::in_quotes(text) +
-                                   " has more than a million indexes; use cairn revert");
     }
     return IndexRange{*first, *last};
 }
@@ -98,10 +88,7 @@ class UndoCommand final : public ClusterCommand {
             }
             ranges_ = {{number_of(change, "index"), number_of(change, "index")}};
         }
-        return run_plan({.action = plan::Undo{ranges_},
-                         .skips_conflicts = skips_conflicts_,
-                         .restores_ttls = restores_ttls_},
-                        options_, session);
+        return run_plan(UndoAction{ranges_, skips_conflicts_}, restores_ttls_, options_, session);
     }
 
     std::vector<std::string> operands_;

@@ -40,7 +40,7 @@ ParsedFile::ParsedFile(std::string path, std::string bytes, std::optional<Format
     has_returns_ = text_.find('\r') != std::string::npos;
     bool is_after_return = false;
     importing::unify_line_ends(text_, is_after_return);
-    spool_ = importing::Spool(text_);
+    spool_ = Spool(text_);
     format_ = format ? *format : importing::detect_settings_format("", spool_, report).format;
     if (format_ == Format::cairn || format_ == Format::consul || format_ == Format::etcd) {
         throw Failure(report.source() +

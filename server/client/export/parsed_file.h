@@ -79,7 +79,7 @@ class ParsedFile {
     std::size_t mark_bytes_ = 0;  // the byte order marks at its start
     bool has_returns_ = false;    // some line ends with a carriage return
     std::string text_;
-    importing::Spool spool_;  // `text_`, as the readers take it
+    Spool spool_;  // `text_`, as the readers take it
     Format format_;
     Document document_{Document::Spans::needed};
     std::vector<Entry> entries_;

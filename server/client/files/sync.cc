@@ -8,9 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-#include <spdlog/fmt/fmt.h>
-
 #include "fsm/text.h"
 #include "fsm/values/name_range.h"
 #include "server/base/flag_text.h"
@@ -24,13 +21,13 @@
 #include "server/client/files/folder_writer.h"
 #include "server/client/files/git_ignored.h"
 #include "server/client/files/ignore_rules.h"
+#include "server/client/files/sync_request.h"
+#include "server/client/plans/plan_run.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/faults.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
-#include "server/client/values/change.h"
 #include "server/client/values/listing.h"
-#include "server/client/values/plan_writer.h"
 
 namespace cairn::client {
 namespace {
@@ -40,145 +37,81 @@ fsm::ValueType type_in(const FileSettings& settings, const std::string& rest) {
     return found == settings.types.end() ? fsm::ValueType::unknown : found->second;
 }
 
-std::string expiry_note(const StoredValue& value, bool is_deleted) {
-    if (!value.lease.empty()) {
-        return fmt::format(" ({} the lease {})", is_deleted ? "has" : "loses",
-                           server::in_quotes(value.lease));
-    }
-    return !value.expires ? "" : is_deleted ? " (has an expiry)" : " (loses its expiry)";
-}
-
-// Refers to the files and values, which must outlive it.
-class SyncPlan {
- public:
-    // May ask the cluster which values are leases.
-    SyncPlan(const FolderOptions& options, const FileSettings& files, const StoredValues& values,
-             Session& session);
-
-    // `position` counts in the order of writing.
-    BatchOperation operation_at(std::size_t position) const;
-
-    std::vector<FileChange> changes;              // by name
-    std::map<std::string, const char*> left_out;  // the reason, by the rest of the name
-    Untouched untouched{.extra = 0};
-
- private:
-    void add_stored(const std::string& rest, const StoredValue& value);
-    // Returns why the value must not be written or deleted, or else null.
-    const char* protection_of(const std::string& rest, const StoredValue& value);
-
-    const FolderOptions& options_;
-    const FileSettings& files_;
-    const StoredValues& values_;
-    Session& session_;
-    std::optional<std::set<std::string>> leases_;  // a sync without differences doesn't read them
-    std::vector<const FileChange*> order_;         // of writing
-};
-
-SyncPlan::SyncPlan(const FolderOptions& options, const FileSettings& files,
-                   const StoredValues& values, Session& session)
-    : options_(options), files_(files), values_(values), session_(session) {
-    for (const auto& [rest, bytes] : files_.values) {
-        if (!values_.contains(rest)) {
-            changes.push_back({rest, std::nullopt, bytes});
+// Returns the names that the node has to decide on, because they aren't stored as the files have
+// them. A sync without such names needs no further request.
+SyncedValues find_candidates(const SyncedValues& files, const StoredValues& values, bool prunes) {
+    SyncedValues candidates;
+    for (const auto& [rest, file] : files) {
+        const auto found = values.find(rest);
+        const StoredValue* const stored = found == values.end() ? nullptr : &found->second;
+        if (stored == nullptr || stored->bytes != *file.bytes || stored->expires ||
+            !stored->lease.empty() || fsm::are_different(stored->type, file.type)) {
+            candidates.emplace_hint(candidates.end(), rest, file);
         }
     }
-    for (const auto& [rest, value] : values_) {
-        add_stored(rest, value);
-    }
-    untouched.left_out = left_out.size();
-    std::ranges::sort(changes, {}, &FileChange::rest);
-    for (const FileChange& change : changes) {
-        order_.push_back(&change);
-    }
-    // The largest value goes first, so that nothing is written if a proxy refuses it. Deletions
-    // come last.
-    const auto largest = std::ranges::max_element(changes, {}, [](const FileChange& change) {
-        return change.after ? change.after->size() + 1 : 0;
-    });
-    std::ranges::sort(order_, {}, [&](const FileChange* change) {
-        return std::pair(!change->after ? 2 : change == &*largest ? 0 : 1, change);
-    });
-}
-
-void SyncPlan::add_stored(const std::string& rest, const StoredValue& value) {
-    const auto file = files_.values.find(rest);
-    const bool has_file = file != files_.values.end();
-    const bool changes_type = fsm::are_different(value.type, type_in(files_, rest));
-    if (has_file && file->second == value.bytes && !changes_type && !value.expires &&
-        value.lease.empty()) {
-        ++untouched.equal;
-    } else if (const char* const reason = protection_of(rest, value)) {
-        if (has_file || options_.prune) {
-            left_out[rest] = reason;
+    for (const auto& [rest, value] : values) {
+        if (prunes && !files.contains(rest)) {
+            candidates.try_emplace(rest);
         }
-    } else if (has_file) {
-        const char* const type_note = !changes_type ? ""
-                                      : value.type == fsm::ValueType::other
-                                          ? " (becomes a string)"
-                                          : " (is no longer a string)";
-        changes.push_back({rest, value.bytes, file->second, type_note + expiry_note(value, false)});
-    } else if (options_.prune) {
-        changes.push_back({rest, value.bytes, std::nullopt, expiry_note(value, true)});
-    } else {
-        ++*untouched.extra;
     }
+    return candidates;
 }
 
-const char* SyncPlan::protection_of(const std::string& rest, const StoredValue& value) {
-    if (fsm::is_reserved(options_.prefix + rest)) {
-        return "is a lease of the etcd API";
+// Returns how many values --prune would delete. It only informs the user.
+std::size_t count_extra(const std::string& prefix, const FolderFiles& files,
+                        const StoredValues& values, Session& session) {
+    std::set<std::string> extra;
+    for (const auto& [rest, value] : values) {
+        if (!files.contains(rest) && !value.is_lock && !fsm::is_reserved(prefix + rest)) {
+            extra.insert(extra.end(), rest);
+        }
     }
-    if (value.is_lock) {
-        return "is a lock";
+    for (const std::string& rest :
+         extra.empty() ? std::set<std::string>() : read_leases(prefix, session)) {
+        extra.erase(rest);
     }
-    if (!leases_) {
-        leases_ = read_leases(options_.prefix, session_);
-    }
-    return leases_->contains(rest) ? "is the lease of other values" : nullptr;
+    return extra.size();
 }
 
-BatchOperation SyncPlan::operation_at(std::size_t position) const {
-    const FileChange& change = *order_[position];
-    const StoredValue* const stored = change.before ? &values_.at(change.rest) : nullptr;
-    BatchOperation operation =
-        planned_operation(options_.prefix + change.rest, stored, change.after);
-    operation.type = type_in(files_, change.rest);
-    return operation;
-}
-
-// Such files often hold secrets that were never meant to leave the machine.
-void hide_ignored_by_git(const FolderOptions& options, const FolderFiles& files, SyncPlan& plan) {
+// Returns the paths whose content isn't shown. Such files often hold secrets that were never meant
+// to leave the machine.
+std::set<std::string> find_ignored_by_git(const FolderOptions& options, const FolderFiles& files,
+                                          const SyncedValues& candidates) {
     std::vector<std::string> paths;
     paths.reserve(files.size());
     for (const auto& [rest, bytes] : files) {
         paths.push_back(rest);
     }
-    for (const FileChange& change : plan.changes) {
-        if (!change.after && !path_fault(change.rest)) {
-            paths.push_back(change.rest);
+    for (const auto& [rest, value] : candidates) {
+        if (value.bytes == nullptr && !path_fault(rest)) {
+            paths.push_back(rest);
         }
     }
-    std::set<std::string> ignored = ignored_by_git(options.directory, paths);
-    for (FileChange& change : plan.changes) {
-        change.hides_content = ignored.contains(change.rest);
+    const std::set<std::string> ignored = ignored_by_git(options.directory, paths);
+    std::set<std::string> sent = ignored;
+    std::erase_if(sent, [&](const std::string& rest) { return !files.contains(rest); });
+    if (!sent.empty()) {
+        complain(
+            "warning: git ignores " + listed_paths(sent) +
+            ", but sync doesn't; to leave files out, list them in .cairnignore or use --exclude");
     }
-    std::erase_if(ignored, [&](const std::string& rest) { return !files.contains(rest); });
-    if (ignored.empty()) {
-        return;
-    }
-    complain("warning: git ignores " + listed_paths(ignored) +
-             ", but sync doesn't; to leave files out, list them in .cairnignore or use --exclude");
+    return ignored;
 }
 
-void hide_ignored_settings(const FolderOptions& options, SyncPlan& plan) {
+void hide_secret_files(const FolderOptions& options, const FolderFiles& files,
+                       const SyncedValues& candidates, bool shows_values, PlannedChanges& changes) {
     const std::string name = std::filesystem::path(options.file).filename();
-    if (options.file != "-" && !plan.changes.empty() &&
-        !ignored_by_git(options.directory, {name}).empty()) {
+    if (options.file.empty()) {
+        changes.hides_content = [&options,
+                                 ignored = find_ignored_by_git(options, files, candidates)](
+                                    const std::string& whole_name) {
+            return whole_name.starts_with(options.prefix) &&
+                   ignored.contains(whole_name.substr(options.prefix.size()));
+        };
+    } else if (shows_values && options.file != "-" && !candidates.empty() &&
+               !ignored_by_git(options.directory, {name}).empty()) {
         complain("git ignores " + server::in_quotes(name) + ", so its values aren't shown");
-        for (FileChange& change : plan.changes) {
-            change.hides_content = true;
-        }
+        changes.hides_content = [](const std::string& /*whole_name*/) { return true; };
     }
 }
 
@@ -240,17 +173,6 @@ void match_settings(const StoredValues& values, bool is_dry_run, FileSettings& s
     }
 }
 
-void print_left_out(const std::string& prefix, const SyncPlan& plan, bool is_json) {
-    for (const auto& [rest, reason] : plan.left_out) {
-        Json line{{"change", "left_out"}};
-        set_bytes(line, "name", prefix + rest);
-        line["reason"] = reason;
-        print_or_throw(
-            is_json ? json_line(line.dump())
-                    : fmt::format("left out {} ({})\n", server::printable(prefix + rest), reason));
-    }
-}
-
 // Throws if --validate refuses the folder. Without it, only changed files get a warning.
 void check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
                          const StoredValues& values) {
@@ -273,15 +195,35 @@ void check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
     }
 }
 
-int apply_sync_plan(const SyncPlan& plan, const PlanOptions& options, Session& session) {
-    const auto operation_at = [&](std::size_t position) { return plan.operation_at(position); };
-    PlanWriter writer(options, session, {plan.changes.size(), operation_at},
-                      "run the command again for the rest");
-    writer.announce();
-    print_changes(session, options.prefix, options.prefix, plan.changes);
-    print_left_out(options.prefix, plan, session.json);
-    const int status = writer.apply(counts_of(plan.changes), plan.untouched);
-    const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
+// With `may_prune_all`, the folder has no value that is hidden from the sync.
+int apply_sync(const FolderOptions& options, const FileSettings& settings,
+               const StoredFolder& stored, bool may_prune_all, const PlanOptions& writing,
+               Session& session) {
+    SyncedValues files;
+    for (const auto& [rest, bytes] : settings.values) {
+        files.emplace_hint(files.end(), rest, SyncedValue{&bytes, type_in(settings, rest)});
+    }
+    const SyncedValues candidates = find_candidates(files, stored.values, options.prune);
+    PlannedChanges changes(session);
+    hide_secret_files(options, settings.values, candidates, session.shows_values, changes);
+    Untouched& untouched = changes.totals.untouched;
+    untouched.equal = static_cast<std::size_t>(std::ranges::count_if(
+        files, [&](const auto& file) { return !candidates.contains(file.first); }));
+    untouched.extra =
+        options.prune ? 0 : count_extra(options.prefix, settings.values, stored.values, session);
+    const bool sends_all = stored.index != 0 && (!options.prune || may_prune_all);
+    const PlanRequest request =
+        sync_request(options.prefix, candidates, sends_all ? &files : nullptr, options.prune);
+    PlanRun run(request, writing, changes, session);
+    if (const auto failed = candidates.empty() ? std::nullopt : run.preview(stored.index)) {
+        const int status = run.report(*failed);
+        complain("nothing was changed");
+        return status;
+    }
+    changes.print_differences();
+    const int status = run.apply("run the command again for the rest");
+    const bool has_drift =
+        status == exit_done && options.dry_run && changes.totals.changes.sum() != 0;
     return has_drift ? exit_condition : status;
 }
 
@@ -304,9 +246,11 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
         }
     }
     faults.throw_if_any("nothing was changed");
-    StoredValues values = read_stored_values({options.prefix}, session);
+    StoredFolder stored = read_stored_folder({options.prefix}, session);
+    StoredValues& values = stored.values;
     check_exclusions(options, rules, values, files);
-    std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
+    const std::size_t excluded_count = std::erase_if(
+        values, [&](const auto& value) { return rules.excludes(value.first, false); });
     if (!options.file.empty()) {
         std::erase_if(files, [&](const auto& each) { return rules.excludes(each.first, false); });
         match_settings(values, options.dry_run, settings);
@@ -320,13 +264,8 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
                       "--allow-empty");
     }
     check_folder_syntax(options, files, values);
-    SyncPlan plan(options, settings, values, session);
-    if (options.file.empty()) {
-        hide_ignored_by_git(options, files, plan);
-    } else if (session.shows_values) {
-        hide_ignored_settings(options, plan);
-    }
-    return apply_sync_plan(plan, writing, session);
+    return apply_sync(options, settings, stored, excluded_count == 0 && !stored.has_markers,
+                      writing, session);
 }
 
 }  // namespace cairn::client

@@ -11,8 +11,8 @@
 #include "server/client/documents/document.h"
 #include "server/client/files/folder_options.h"
 #include "server/client/files/folder_reader.h"
+#include "server/client/plans/plan_options.h"
 #include "server/client/session/session.h"
-#include "server/client/values/plan_writer.h"
 
 namespace cairn::client {
 

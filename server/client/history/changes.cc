@@ -3,12 +3,8 @@
 #include <cstdint>
 #include <optional>
 
-#include <spdlog/fmt/fmt.h>
-
 #include "server/base/moment.h"
 #include "server/base/printable.h"
-#include "server/client/history/plan_json.h"
-#include "server/client/terminal/text.h"
 
 namespace cairn::client {
 
@@ -34,19 +30,6 @@ void for_each_change_page(ListChanges request, Session& session,
         request.after = page->next;
         request.limit *= 2;
     }
-}
-
-std::string change_heading(const plan::Change& change) {
-    const std::string author = server::printable(change.attribution.author());
-    const std::string comment = comment_text(change.attribution.comment());
-    return fmt::format("index {}{}{}{}", change.index,
-                       change.time_ns != 0 ? "  " + server::local_time_text(change.time_ns) : "",
-                       author.empty() ? "" : "  by " + author,
-                       comment.empty() ? "" : "  " + comment);
-}
-
-std::string change_heading(const Json& change) {
-    return change_heading(write_of(change));
 }
 
 std::string move_text(const Json& change) {

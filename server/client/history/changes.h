@@ -6,7 +6,7 @@
 
 #include "server/client/api/value_requests.h"
 #include "server/client/session/session.h"
-#include "server/plan/plan.h"
+#include "server/client/values/change.h"
 
 namespace cairn::client {
 
@@ -17,10 +17,6 @@ namespace cairn::client {
 // one has `oldest`. With --json that is an error, because a program would miss the message.
 void for_each_change_page(ListChanges request, Session& session,
                           const std::function<bool(const ChangePage& page)>& sink);
-
-// "index 57  2026-12-26 14:05:00 +0100  by deploy", and then any comment. It is one printable line.
-std::string change_heading(const plan::Change& change);
-std::string change_heading(const Json& change);
 
 // 'moved from "a"' for a change or a version, or empty. It is printable.
 std::string move_text(const Json& change);

@@ -9,10 +9,10 @@
 #include "fsm/values/name_range.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
+#include "server/base/rfc3339.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/history/changes.h"
-#include "server/client/history/plan_json.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 
@@ -27,9 +27,10 @@ bool is_write_in(const std::string& name, const Json& change) {
 
 // Whether it only takes, renews or releases a lock, or a lease of the etcd API.
 bool is_of_lock(const Json& change) {
-    const plan::Change found = change_of(change);
-    return fsm::is_reserved(found.name) ||
-           ((!found.before || found.before->is_lock) && (!found.after || found.after->is_lock));
+    const std::string type = string_of(change, "type");
+    return fsm::is_reserved(name_of(change)) ||
+           ((type == "created" || member_of(member_of(change, "prev_value"), "lock") == true) &&
+            (type == "deleted" || member_of(change, "lock") == true));
 }
 
 std::string example_of(const Json& change) {
@@ -99,8 +100,7 @@ Json find_last_write(const std::string& name, std::string author, Session& sessi
 bool follows_full_step(const Json& change, Session& session) {
     constexpr std::size_t small_step = fsm::small_transaction_operations_max;
     constexpr std::size_t large_step = fsm::transaction_operations_max / 2;
-    const plan::Change last = write_of(change);
-    ListChanges request{.until = std::to_string(last.index - 1),
+    ListChanges request{.until = std::to_string(number_of(change, "index") - 1),
                         .by = string_of(change, "by"),
                         .limit = small_step + 1,
                         .keys_only = true};
@@ -109,14 +109,17 @@ bool follows_full_step(const Json& change, Session& session) {
     if (!page || page->changes.empty()) {
         return false;
     }
-    const plan::Change step = write_of(page->changes.front());
-    const std::int64_t pause_ns = last.time_ns - step.time_ns;
-    if (step.attribution.comment() != last.attribution.comment() ||
+    const Json step = page->changes.front();
+    const auto time_ns = [](const Json& each) {
+        return server::parse_rfc3339(string_of(each, "time")).value_or(0);
+    };
+    const std::int64_t pause_ns = time_ns(change) - time_ns(step);
+    if (string_of(step, "comment") != string_of(change, "comment") ||
         pause_ns >= 5 * server::ns_per_s) {
         return false;
     }
     const auto is_of_step = [&step](const Json& each) {
-        return number_of(each, "index") == step.index;
+        return number_of(each, "index") == number_of(step, "index");
     };
     std::size_t count = 0;
     request.limit = 0;

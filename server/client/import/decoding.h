@@ -6,7 +6,7 @@
 
 #include "server/client/documents/utf16.h"
 #include "server/client/import/report.h"
-#include "server/client/import/spool.h"
+#include "server/client/values/spool.h"
 
 namespace cairn::client::importing {
 

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "server/client/import/formats.h"
-#include "server/client/import/spool.h"
+#include "server/client/values/spool.h"
 
 namespace cairn::client::importing {
 

@@ -1,7 +1,7 @@
 // Tells a file of JSON settings from an export, also from a damaged one. For one thread.
 #pragma once
 
-#include "server/client/import/spool.h"
+#include "server/client/values/spool.h"
 
 namespace cairn::client::importing {
 

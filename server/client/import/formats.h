@@ -12,7 +12,7 @@
 #include "fsm/marks.h"
 #include "server/client/documents/document.h"
 #include "server/client/import/report.h"
-#include "server/client/import/spool.h"
+#include "server/client/values/spool.h"
 
 namespace cairn::client::importing {
 

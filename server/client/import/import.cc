@@ -16,7 +16,6 @@
 #include "server/client/import/plan.h"
 #include "server/client/import/preview.h"
 #include "server/client/import/report.h"
-#include "server/client/import/spool.h"
 #include "server/client/import/tally.h"
 #include "server/client/import/target.h"
 #include "server/client/import/writer.h"
@@ -24,6 +23,7 @@
 #include "server/client/terminal/progress.h"
 #include "server/client/terminal/text.h"
 #include "server/client/values/batch_writer.h"
+#include "server/client/values/spool.h"
 #include "server/client/values/undo_line.h"
 
 namespace cairn::client {

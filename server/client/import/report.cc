@@ -5,8 +5,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
-#include "server/client/import/spool.h"
 #include "server/client/terminal/output.h"
+#include "server/client/values/spool.h"
 
 namespace cairn::client::importing {
 

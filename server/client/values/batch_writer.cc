@@ -11,11 +11,6 @@
 #include "server/client/terminal/stop_signals.h"
 
 namespace cairn::client {
-namespace {
-
-constexpr std::string_view plain_envelope = R"({"prev_values":false,"operations":[)";
-constexpr std::string_view sparing_envelope =
-    R"({"prev_values":false,"spare_leases":true,"operations":[)";
 
 void append_compact_value(std::string_view bytes, std::string& json) {
     std::size_t escape_bytes = 0;
@@ -36,12 +31,9 @@ void append_compact_value(std::string_view bytes, std::string& json) {
     json += '"';
 }
 
-void append_partner(const BatchOperation::Partner& partner, std::string& json) {
-    json += partner.is_deleted ? R"({"delete":{)" : R"({"check":{)";
-    server::append_bytes_member("name", partner.name, json);
-    json +=
-        fmt::format(R"(,"{}":{}}}}})", partner.is_deleted ? "prev_index" : "index", partner.index);
-}
+namespace {
+
+constexpr std::string_view envelope = R"({"prev_values":false,"operations":[)";
 
 void append_marks(const BatchOperation& operation, std::string& json) {
     if (operation.is_lock || !operation.ttl.empty() || !operation.lease.empty()) {
@@ -49,10 +41,6 @@ void append_marks(const BatchOperation& operation, std::string& json) {
     }
     if (operation.type != fsm::ValueType::unknown) {
         json += fmt::format(R"(,"type":"{}")", fsm::name_of(operation.type));
-    }
-    if (!operation.moved_from.empty()) {
-        json += ',';
-        server::append_bytes_member("moved_from", operation.moved_from, json);
     }
 }
 
@@ -77,46 +65,28 @@ void append_batch_operation(const BatchOperation& operation, std::string& json) 
         append_compact_value(*operation.value, json);
     }
     json += "}}";
-    if (operation.partner) {
-        json += ',';
-        append_partner(*operation.partner, json);
-    }
 }
 
 }  // namespace
 
 BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t first) const {
     Batch batch;
-    std::size_t whole_count = 0;  // up to the last operation that doesn't join the next
-    std::size_t whole_bytes = 0;
-    for (std::size_t operations = 0; first + batch.count < source.count;) {
+    for (; batch.count < operations_max_ && first + batch.count < source.count; ++batch.count) {
         const BatchOperation operation = source.at(first + batch.count);
-        batch.operations += batch.count++ == 0 ? "" : ",";
+        const std::size_t earlier_bytes = batch.operations.size();
+        batch.operations += batch.count == 0 ? "" : ",";
         append_batch_operation(operation, batch.operations);
-        operations += operation.partner ? 2U : 1U;
-        if (whole_count > 0 &&
-            (operations > operations_max_ || batch.operations.size() > bytes_max_)) {
-            batch.count = whole_count;
-            batch.operations.resize(whole_bytes);
+        if (batch.count > 0 && batch.operations.size() > bytes_max_) {
+            batch.operations.resize(earlier_bytes);
             break;
         }
-        batch.deletes = batch.deletes || !operation.value ||
-                        (operation.partner && operation.partner->is_deleted);
-        if (!operation.joins_next) {
-            batch.can_split = whole_count > 0;
-            whole_count = batch.count;
-            whole_bytes = batch.operations.size();
-        }
+        batch.deletes = batch.deletes || !operation.value;
     }
     return batch;
 }
 
-std::size_t BatchWriter::fitting(const BatchSource& source, std::size_t first) const {
-    return batch_at(source, first).count;
-}
-
 void BatchWriter::fit_to(std::size_t max_value_bytes) {
-    constexpr std::size_t envelope_bytes = sparing_envelope.size() + 2;
+    constexpr std::size_t envelope_bytes = envelope.size() + 2;
     bytes_max_ = std::min(bytes_max_, 6 * max_value_bytes + base_body_bytes - envelope_bytes);
 }
 
@@ -127,8 +97,7 @@ void BatchWriter::fit_to(const WriteLimits& limits) {
     }
 }
 
-BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitSink& sink,
-                                        const std::function<void()>& on_split) {
+BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitSink& sink) {
     // The loop ends, because each round applies a transaction or makes it smaller.
     for (std::size_t done = 0; done < source.count;) {
         if (is_stop_requested()) {
@@ -136,7 +105,7 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
         }
         Batch batch = batch_at(source, done);
         const std::size_t size_bytes = batch.operations.size();
-        batch.operations.insert(0, spares_leases_ ? sparing_envelope : plain_envelope).append("]}");
+        batch.operations.insert(0, envelope).append("]}");
         auto [asked, committed] =
             call(endpoints_, Transaction{.body = batch.operations, .comment = comment_});
         if (asked.verdict.exit_status == exit_done) {
@@ -147,7 +116,7 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
             }
             mark_malformed(asked);
         }
-        const unsigned status = asked.verdict.unknown || !batch.can_split ? 0 : asked.reply.status;
+        const unsigned status = asked.verdict.unknown || batch.count == 1 ? 0 : asked.reply.status;
         if (status == 413 && problem_reason(asked.reply) != Reason::value_too_large) {
             bytes_max_ = size_bytes / 2;
         } else if (status == 409 && batch.deletes) {
@@ -155,9 +124,6 @@ BatchWriter::Outcome BatchWriter::write(const BatchSource& source, const CommitS
             operations_max_ = batch.count / 2;
         } else {
             return {Outcome::End::failed, done, batch.count, std::move(asked)};
-        }
-        if (on_split) {
-            on_split();
         }
     }
     return {Outcome::End::complete, source.count};

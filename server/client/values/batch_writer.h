@@ -1,5 +1,5 @@
-// Writes any number of values, one transaction after the other: for import, sync, undo, revert,
-// copy, rename and delete --batches. For the main thread; blocks.
+// Writes any number of values, one transaction after the other: for import and
+// delete --batches. For the main thread; blocks.
 #pragma once
 
 #include <cstddef>
@@ -20,27 +20,18 @@ namespace cairn::client {
 // A node accepts a body of this size, plus six times its --max-value-bytes.
 constexpr std::size_t base_body_bytes = std::size_t{64} << 10U;
 
-struct BatchOperation {
-    // The other name of a copy or a rename.
-    struct Partner {
-        std::string name;
-        std::uint64_t index = 0;        // that it must have
-        bool is_deleted = false;        // otherwise it is only checked
-        std::int64_t growth_bytes = 0;  // as quotas count them
-    };
+// Appends "value" or "value_base64", whichever is shorter.
+void append_compact_value(std::string_view bytes, std::string& json);
 
+struct BatchOperation {
     std::string name;
     std::optional<std::string_view> value = {};  // none: the name is deleted
     // The index that the name must have. 0: it must not exist. None: there is no condition.
     std::optional<std::uint64_t> index = {};
-    std::int64_t growth_bytes = 0;  // as quotas count them; only for forecasts
-    std::string ttl = {};           // as the API takes it; empty: none
+    std::string ttl = {};  // as the API takes it; empty: none
     std::string_view lease = {};
-    std::optional<Partner> partner = {};  // always in the same transaction
     bool is_lock = false;
     fsm::ValueType type = fsm::ValueType::unknown;
-    std::string_view moved_from = {};  // the partner, or the name of a joined operation
-    bool joins_next = false;           // the next operation must be in the same transaction
 };
 
 // Operations by their position, so that they don't have to be in memory. No name occurs twice. The
@@ -69,36 +60,26 @@ class BatchWriter {
     std::size_t operations_max() const { return cluster_operations_max_; }
     std::size_t bytes_max() const { return bytes_max_; }
 
-    // Makes a transaction fail if it would write or delete a lease that values are tied to.
-    void spare_leases() { spares_leases_ = true; }
-
-    // How many operations from `first` on the next transaction would have.
-    std::size_t fitting(const BatchSource& source, std::size_t first) const;
-
     // Keeps transactions within what a node with this --max-value-bytes accepts.
     void fit_to(std::size_t max_value_bytes);
     // Makes transactions as large as the cluster says that they can be.
     void fit_to(const WriteLimits& limits);
 
     // Writes until a transaction fails or a deferred stop signal arrives. A retried transaction is
-    // applied only once. If a transaction is too large for the node, smaller ones follow, after a
-    // call of `on_split`.
-    Outcome write(const BatchSource& source, const CommitSink& sink,
-                  const std::function<void()>& on_split = {});
+    // applied only once. If a transaction is too large for the node, smaller ones follow.
+    Outcome write(const BatchSource& source, const CommitSink& sink);
 
  private:
     struct Batch {
         std::size_t count = 0;
         std::string operations;  // JSON objects, separated by commas
         bool deletes = false;
-        bool can_split = false;
     };
 
     Batch batch_at(const BatchSource& source, std::size_t first) const;
 
     Endpoints& endpoints_;
     std::string comment_;
-    bool spares_leases_ = false;
     std::size_t cluster_operations_max_ = fsm::small_transaction_operations_max;
     std::size_t operations_max_ = cluster_operations_max_;  // less after a refusal
     // What nodes accept, unless a small --max-value-bytes or a proxy makes them respond with 413.

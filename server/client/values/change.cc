@@ -3,7 +3,9 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "server/base/moment.h"
 #include "server/base/printable.h"
+#include "server/base/rfc3339.h"
 #include "server/client/terminal/failure.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/secrets.h"
@@ -38,6 +40,16 @@ void print_changes(const Session& session, const std::string& prefix, const std:
     for (const FileChange& change : changes) {
         print_or_throw(change_text(session, prefix, folder, change));
     }
+}
+
+std::string change_heading(const Json& change) {
+    const std::optional<std::int64_t> time_ns = server::parse_rfc3339(string_of(change, "time"));
+    const std::string author = server::printable(string_of(change, "by"));
+    const std::string comment = comment_text(string_of(change, "comment"));
+    return fmt::format("index {}{}{}{}", number_of(change, "index"),
+                       time_ns ? "  " + server::local_time_text(*time_ns) : "",
+                       author.empty() ? "" : "  by " + author,
+                       comment.empty() ? "" : "  " + comment);
 }
 
 ChangeCounts counts_of(std::span<const FileChange> changes) {

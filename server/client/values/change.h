@@ -27,6 +27,7 @@ struct ChangeCounts {
     std::size_t updated = 0;
     std::size_t deleted = 0;
 
+    std::size_t sum() const { return created + updated + deleted; }
     void add(const FileChange& change) {
         ++(!change.before ? created : !change.after ? deleted : updated);
     }
@@ -50,6 +51,10 @@ std::string change_text(const Session& session, const std::string& prefix,
 // Prints change_text() for each. Throws Failure if printing fails.
 void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
                    std::span<const FileChange> changes);
+
+// Returns "index 57  2026-12-26 14:05:00 +0100  by deploy", and then any comment, for a change of
+// the history. It is one printable line.
+std::string change_heading(const Json& change);
 
 // Prints the numbers, the `indexes` of the writes, and unless it is 0 the moment of a dry run.
 // Returns the exit status.

@@ -1,5 +1,6 @@
 #include "server/client/values/listing.h"
 
+#include <charconv>
 #include <optional>
 #include <utility>
 
@@ -15,6 +16,10 @@ namespace cairn::client {
 ValuePage PageReader::read() {
     auto [asked, page] = call_or_throw(session_, request_);
     const std::uint64_t size = page.values.size();
+    if (request_.after.empty()) {
+        const std::string& header = asked.reply.index;
+        std::from_chars(header.data(), header.data() + header.size(), index_);
+    }
     if (!page.next || (request_.limit != 0 && size >= request_.limit)) {
         has_more_ = false;
         return std::move(page);
@@ -73,10 +78,15 @@ std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes) {
 }
 
 StoredValues read_stored_values(const ListValues& request, Session& session) {
-    StoredValues values;
+    return read_stored_folder(request, session).values;
+}
+
+StoredFolder read_stored_folder(const ListValues& request, Session& session) {
+    StoredFolder folder;
     std::uint64_t total_bytes = 0;
     for (PageReader reader(request, session); reader.has_more();) {
         const ValuePage page = reader.read();
+        folder.index = reader.index();
         for (const Json& entry : page.values) {
             const std::string name = name_of(entry);
             StoredValue stored = reader.value_of(entry);
@@ -88,11 +98,13 @@ StoredValues read_stored_values(const ListValues& request, Session& session) {
             }
             if (std::string rest = name.substr(request.prefix.size());
                 !is_folder_marker(rest, stored.bytes)) {
-                values[std::move(rest)] = std::move(stored);
+                folder.values[std::move(rest)] = std::move(stored);
+            } else {
+                folder.has_markers = true;
             }
         }
     }
-    return values;
+    return folder;
 }
 
 std::set<std::string> read_leases(const std::string& prefix, Session& session) {

@@ -24,6 +24,8 @@ class PageReader {
         : request_(std::move(request)), session_(session), is_one_moment_(is_one_moment) {}
 
     bool has_more() const { return has_more_; }
+    // After a read: the moment that the pages show. 0: a proxy has dropped the header.
+    std::uint64_t index() const { return index_; }
     // Reads the next page.
     ValuePage read();
     // Decodes an entry of a page, unless the request is `keys_only`.
@@ -34,6 +36,7 @@ class PageReader {
     Session& session_;
     bool is_one_moment_;
     bool has_more_ = true;
+    std::uint64_t index_ = 0;
 };
 
 using PageSink = std::function<void(const Json& values, bool is_first)>;
@@ -58,6 +61,15 @@ std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes);
 // Reads all values of the list into memory, except folder markers. Refuses more than
 // held_bytes_max().
 StoredValues read_stored_values(const ListValues& request, Session& session);
+
+struct StoredFolder {
+    StoredValues values;
+    std::uint64_t index = 0;  // see PageReader::index()
+    bool has_markers = false;
+};
+
+// The same, with what it knows beside the values.
+StoredFolder read_stored_folder(const ListValues& request, Session& session);
 
 // Returns the rest of each name under `prefix` that values are tied to at present.
 std::set<std::string> read_leases(const std::string& prefix, Session& session);

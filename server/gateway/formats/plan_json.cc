@@ -158,7 +158,13 @@ plan::Copy take_copy(PlanMembers& members, bool is_rename) {
 }
 
 plan::Sync take_sync(PlanMembers& members) {
-    const std::optional<std::string> prefix = members.name("prefix");
+    std::optional<std::string> prefix = members.name("prefix");
+    const bool is_all = members.flag("all");
+    // An empty prefix is most likely a variable that isn't set.
+    members.require(is_all ? !prefix : prefix != "",
+                    R"("prefix" must be a folder that ends with a slash, such as "app/". For )"
+                    R"(whole names, send "all":true instead.)");
+    prefix = is_all ? "" : prefix;
     const auto values = std::make_shared<plan::Sync::Values>();
     bool has_values = false;
     for (const std::string key : {"values", "values_base64"}) {
@@ -173,8 +179,36 @@ plan::Sync take_sync(PlanMembers& members) {
     }
     members.require(prefix && has_values, R"(The body must have "prefix" and "values", such as )"
                                           R"({"prefix":"app/","values":{"db/host":"db1"}}.)");
-    return {prefix.value_or(""), values, members.flag("overwrite", true), members.flag("prune"),
-            members.flag("allow_empty")};
+    return {prefix.value_or(""),
+            values,
+            members.flag("overwrite", true),
+            members.flag("prune"),
+            members.flag("allow_empty"),
+            members.name("until").value_or("")};
+}
+
+void take_paging(PlanMembers& members, plan::PlanCall& call) {
+    if (const nlohmann::json steps = members.take("steps"); steps.is_string()) {
+        call.steps = plan::Steps::parse(steps.get_ref<const std::string&>());
+        members.require(call.steps.has_value(), R"("steps" must be that of the last response.)");
+    } else {
+        members.require(steps.is_null() || steps.is_boolean(),
+                        R"("steps" must be true, or that of the last response.)");
+        call.steps = steps == true ? std::optional(plan::Steps()) : std::nullopt;
+    }
+    plan::Request& request = call.request;
+    const std::optional<std::string> after = members.name("after");
+    const std::optional<std::uint64_t> limit = members.number("limit");
+    members.require(call.is_dry_run || call.steps || (!after && !limit),
+                    R"("after" and "limit" are only for the pages of a dry run, and for steps.)");
+    members.require(limit.value_or(1) >= 1 && limit <= list_limit_max,
+                    "\"limit\" must be from 1 to " + std::to_string(list_limit_max) + ".");
+    const auto* const sync = std::get_if<plan::Sync>(&request.action);
+    members.require(sync == nullptr || sync->until.empty() || (call.steps && after < sync->until),
+                    R"("until" needs "steps", and must be a later name than "after".)");
+    request.after = after.value_or("");
+    request.items_max = call.is_dry_run ? limit.value_or(list_limit_max) : SIZE_MAX;
+    call.step_changes_max = limit.value_or(call.step_changes_max);
 }
 
 // ---- results
@@ -292,14 +326,7 @@ Result<plan::PlanCall> parse_plan_json(PlanAction action, std::string_view body,
     members.require(!json.contains("dry_run") || json["dry_run"].is_boolean(),
                     "\"dry_run\" must be true or false.");
     call.is_dry_run = members.flag("dry_run");
-    const std::optional<std::string> after = members.name("after");
-    const std::optional<std::uint64_t> limit = members.number("limit");
-    members.require(call.is_dry_run || (!after && !limit),
-                    R"("after" and "limit" are only for the pages of a dry run.)");
-    members.require(limit.value_or(1) >= 1 && limit <= list_limit_max,
-                    "\"limit\" must be from 1 to " + std::to_string(list_limit_max) + ".");
-    request.after = after.value_or("");
-    request.items_max = call.is_dry_run ? limit.value_or(list_limit_max) : SIZE_MAX;
+    take_paging(members, call);
     if (std::optional<Problem> problem = members.finish()) {
         return std::move(*problem);
     }
@@ -331,6 +358,11 @@ void append_plan_json(const plan::PlanResult& result, bool is_dry_run, std::stri
         out += ',';
         append_bytes_member("next", *result.summary.next, out);
     }
+    if (!result.steps.empty()) {
+        append_all(out, ",\"steps\":\"", result.steps, "\"");
+    }
+    out += result.needs_steps ? ",\"needs_steps\":true" : "";
+    out += result.is_read_only ? ",\"read_only\":true" : "";
     if (result.refusal) {
         out += ",\"refusal\":";
         append_problem_json(*result.refusal, out);

@@ -17,7 +17,7 @@ enum class PlanAction : std::uint8_t { undo, revert, copy, rename, sync };
 Result<plan::PlanCall> parse_plan_json(PlanAction action, std::string_view body,
                                        std::int64_t now_utc_ns);
 
-// {"index"?,"to"?,"changes","skipped","conflicts"?,"unchanged","next"?,"refusal"?,"truncated"?}
+// {"index"?,"to"?,"changes","skipped","conflicts"?,"unchanged","next"?,"steps"?,…}
 void append_plan_json(const plan::PlanResult& result, bool is_dry_run, std::string& out);
 // ,"conflicts":[…]
 void append_conflicts_member(const plan::PlanResult& result, bool with_content, std::string& out);

@@ -35,7 +35,6 @@ HttpResponse changes_response(const ApiRequest& request, const ListChanges::Answ
     if (page.hidden != 0) {
         append_all(body, ",\"hidden\":", page.hidden);
     }
-    body += page.lacks_moves ? ",\"moves_unknown\":true" : "";
     return HttpResponse(std::move(body) + "}");
 }
 

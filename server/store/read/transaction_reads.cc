@@ -12,13 +12,13 @@ namespace cairn::server {
 namespace {
 
 fsm::Reading read_or_try(const fsm::StateMachine& state, std::string_view command, bool is_trial) {
-    return is_trial ? fsm::Reading{.output = fsm::try_transaction(state, command)}
-                    : fsm::read_transaction(state, command);
+    return is_trial ? fsm::try_transaction(state, command) : fsm::read_transaction(state, command);
 }
 
 void answer_with(fsm::Reading reading, AskedPointer<Write>& asked) {
     asked->answer.output = std::move(reading.output);
     asked->answer.read_values = std::move(reading.values);
+    asked->answer.quotas = std::move(reading.quotas);
     answer(asked);
 }
 

@@ -4,8 +4,8 @@ import itertools
 import random
 import time
 
-from commands import cairn
-from plan_commands import before_write, each_planner
+from commands import cairn, ports_of
+from plan_commands import before_write
 from plans import carry_out, contents, numbered, outline, preview, ready, send, transact, write
 from stand_in import proxy
 from stores import eventually, expect
@@ -37,21 +37,23 @@ def test_a_change_in_steps_spares_a_new_lease(make_cluster):
     write(client, numbered("big/", 6000, ""))
     with proxy(cluster.nodes[0], before_write(1, lambda _: client.put("tied", "", lease="big/00000"))) as node:
         result = cairn([node.port], "rename", "big/", "bog/", timeout=120)
-    assert result.returncode == 4 and client.get("tied").status == 200, result.stderr
+    assert result.returncode == 0 and b"2 of the changes above were left out" in result.stderr, result.stderr
+    assert b"created 5999, updated 0, deleted 5999" in result.stdout.splitlines()[-1]
+    assert client.get("tied").status == 200 and list(contents(client, "big/")) == ["00000"]
 
 
 def test_an_undo_restores_a_lease_with_its_values(cluster, name):
     client = ready(cluster)
-    for planner, ports in each_planner(cluster):
-        p = f"{name}/{planner}/"
-        created = write(client, {p + "z": "lease"})
-        client.put(p + "a", "tied", lease=p + "z")
-        ended = client.delete(p + "z").json["deleted_index"]
-        assert outline(preview(client, "undo", indexes=[ended], limit=1), p) == {"a": "created", "z": "created"}
-        assert outline(preview(client, "undo", indexes=[ended], names=[p + "a"]), p) == {"a": "lease"}
-        assert outline(preview(client, "undo", indexes=[created, ended]), p) == {"a": "lease", "z": "unchanged"}
-        assert cairn(ports, "undo", str(ended)).returncode == 0
-        assert client.get(p + "a").json["lease"] == p + "z"
+    ports = ports_of(cluster)
+    p = f"{name}/"
+    created = write(client, {p + "z": "lease"})
+    client.put(p + "a", "tied", lease=p + "z")
+    ended = client.delete(p + "z").json["deleted_index"]
+    assert outline(preview(client, "undo", indexes=[ended], limit=1), p) == {"a": "created", "z": "created"}
+    assert outline(preview(client, "undo", indexes=[ended], names=[p + "a"]), p) == {"a": "lease"}
+    assert outline(preview(client, "undo", indexes=[created, ended]), p) == {"a": "lease", "z": "unchanged"}
+    assert cairn(ports, "undo", str(ended)).returncode == 0
+    assert client.get(p + "a").json["lease"] == p + "z"
     created = write(client, {f"{name}/z": "lease"})
     client.put(f"{name}/a", "tied", lease=f"{name}/z")
     deleted = client.delete(f"{name}/a").json["deleted_index"]

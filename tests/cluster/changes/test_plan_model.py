@@ -2,7 +2,7 @@
 import collections
 
 import cluster as harness
-from plans import Json, carry_out, outline, preview, ready
+from plans import Json, carry_out, each_step, outline, preview, ready
 from random_histories import NAMES, History, State, content_of, is_lease, is_lock
 
 
@@ -15,7 +15,14 @@ def apply(history: History, route: str, counts: collections.Counter, **members) 
     before = history.read()
     shown = preview(history.client, route, limit=history.random.choice((1, 3, 1000)), skip_conflicts=True, **members)
     assert history.read() == before
-    done = carry_out(history.client, route, skip_conflicts=True, planned_at=shown["index"], **members)
+    members |= {"skip_conflicts": True, "planned_at": shown["index"]}
+    if history.random.random() < 0.5:
+        steps = [carry_out(history.client, route, **members)]
+        done = steps[0]
+    else:
+        steps = list(each_step(history.client, route, page_limit=2, limit=history.random.choice((1, 3)), **members))
+        done = {**shown, "changes": [change for step in steps for change in step["changes"]]}
+    history.indexes = [step["index"] for step in steps if "index" in step]
     after = history.now = history.read()
     assert (outline(shown), shown["unchanged"]) == (outline(done), done["unchanged"])
     written = {name: "deleted" if name not in after else "updated" if name in before else "created"
@@ -27,7 +34,7 @@ def apply(history: History, route: str, counts: collections.Counter, **members) 
         name = change["name"]
         assert change.get("value") == after.get(name, {}).get("value"), change
         assert change.get("prev_value", {}).get("index") == before.get(name, {}).get("index"), change
-        assert name not in after or after[name]["index"] == done["index"], change
+        assert name not in after or after[name]["index"] in history.indexes, change
     counts.update(outline(done).values())
     return before, after, {entry["name"]: entry for entry in done["skipped"]}
 
@@ -126,7 +133,6 @@ def test_a_copy_and_a_rename_follow_the_model_and_can_be_undone(make_cluster):
             before, after, _ = apply(history, route, counts, source=f"{seed}/x/", to=f"{seed}/y/", **flags)
             assert contents(after) == contents(expected), (seed, route, flags, before)
             if before != after:
-                index = client.request("GET", "/v1/changes?limit=1").json["changes"][0]["index"]
-                carry_out(client, "undo", indexes=[index])
+                carry_out(client, "undo", indexes=history.indexes)
                 assert contents(history.read()) == contents(before), (seed, route, flags)
     assert set(counts) == {"created", "updated", "deleted", "unchanged", "lock", "lease", "exists", "conflict"}, counts

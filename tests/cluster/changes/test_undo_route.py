@@ -112,7 +112,7 @@ def test_wrong_undos(cluster, name):
     for wrong in ([], [0], [-1], [1.5], ["x"], ["5-3"], ["0-3"], ["3-"], [True], [None], [[index]], index, None, [2**64]):
         assert expect(send(client, "undo", indexes=wrong), 400).json["outcome"] == "not_applied", wrong
     expect(send(client, "undo"), 400)
-    expect(send(client, "undo", indexes=["1-10001"]), 409, "too_many_changes")
+    expect(send(client, "undo", indexes=list(range(1, 10_002))), 400)
     for other in ({"to": 1}, {"overwrite": True}, {"index": index}):
         expect(send(client, "undo", indexes=[index], **other), 400, "unknown_member")
     empty = write(client, {f"{name}/missing": None})

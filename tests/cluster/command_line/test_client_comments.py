@@ -106,7 +106,7 @@ def test_the_quota_forecast_counts_comments(make_cluster, directory):
     for value, (command, *more) in enumerate((("sync",), ("import", "--replace"), ("sync",))):
         path.write_text("".join(f"K{number:03}={value}\n" for number in range(300)), encoding="utf-8")
         words = (command, path, "a/", *more)
-        refused(cairn(ports, *words, "--dry-run", "-m", "x" * 300), "quota" if command == "sync" else "has only")
+        refused(cairn(ports, *words, "--dry-run", "-m", "x" * 300), "store is full" if command == "sync" else "has only")
         # That fits only because the old comments end with their values.
         result = cairn(ports, *words, "--dry-run", "-m", "x" * 290)
         assert (result.returncode, result.stderr) == (4 if command == "sync" else 0, b""), result

@@ -1,4 +1,4 @@
-"""cairn copy and cairn rename, with the node's plan and with the command's own."""
+"""cairn copy and cairn rename."""
 import datetime
 import json
 import os
@@ -7,7 +7,7 @@ import cluster as harness
 import plans
 from commands import ALL_BYTES, cairn, done, ports_of
 from folders import refused
-from plan_commands import before_write, each_planner, last_index, lines_of
+from plan_commands import before_write, last_index, lines_of
 from plans import numbered
 from stand_in import StandIn, small_node
 
@@ -20,60 +20,54 @@ def prepare_folders(client, folder):
 
 @harness.quick
 def test_copy_a_folder(cluster, name):
-    client = plans.ready(cluster)
-    for planner, ports in each_planner(cluster):
-        folder = f"{name}/{planner}"
-        before, words = prepare_folders(client, folder), ("copy", f"{folder}/a", f"{folder}/b")
-        *lines, left_out, summary = lines_of(cairn(ports, *words, "--dry-run", "--diff"), folder)
-        assert lines == ["create b/new", "  + 1"] and left_out.startswith("left out b/other ("), (lines, left_out)
-        counted, _, advice = summary.partition("; --planned-at ")
-        assert counted == "would create 1, update 0, delete 0; 1 unchanged; 1 left out"
-        assert advice.endswith(" applies this plan") or planner != "node", summary
-        assert plans.contents(client, f"{folder}/") == before
-        refused(cairn(ports, *words), "add --overwrite", status=0)
-        assert plans.contents(client, f"{folder}/") == {**before, "b/new": "1"}
-        change, counts = map(json.loads, done(cairn(ports, *words, "--overwrite", "--json")).splitlines())
-        assert change == {"change": "update", "name": f"{folder}/b/other"} and counts["unchanged"] == 2, counts
-        assert done(cairn(ports, *words)) == b"nothing to change; 3 unchanged\n"
+    client, ports, folder = plans.ready(cluster), ports_of(cluster), name
+    before, words = prepare_folders(client, folder), ("copy", f"{folder}/a", f"{folder}/b")
+    *lines, left_out, summary = lines_of(cairn(ports, *words, "--dry-run", "--diff"), folder)
+    assert lines == ["create b/new", "  + 1"] and left_out.startswith("left out b/other ("), (lines, left_out)
+    counted, _, advice = summary.partition("; --planned-at ")
+    assert counted == "would create 1, update 0, delete 0; 1 unchanged; 1 left out"
+    assert advice.endswith(" applies this plan"), summary
+    assert plans.contents(client, f"{folder}/") == before
+    refused(cairn(ports, *words), "add --overwrite", status=0)
+    assert plans.contents(client, f"{folder}/") == {**before, "b/new": "1"}
+    change, counts = map(json.loads, done(cairn(ports, *words, "--overwrite", "--json")).splitlines())
+    assert change == {"change": "update", "name": f"{folder}/b/other"} and counts["unchanged"] == 2, counts
+    assert done(cairn(ports, *words)) == b"nothing to change; 3 unchanged\n"
 
 
 @harness.quick
 def test_rename_a_folder(cluster, name):
-    client = plans.ready(cluster)
-    for planner, ports in each_planner(cluster):
-        folder = f"{name}/{planner}"
-        before, words = prepare_folders(client, folder), ("rename", f"{folder}/a/", f"{folder}/b")
-        result = cairn(ports, *words)
-        refused(result, f'"{folder}/b/other" ', "nothing was changed", "add --overwrite", status=4)
-        assert result.stdout == b"" and plans.contents(client, f"{folder}/") == before
-        assert json.loads(cairn(ports, *words, "--json").stdout)["change"] == "conflict"
-        result = cairn(ports, *words, "--overwrite", "--diff")
-        assert lines_of(result, folder) == [
-            "create b/new", "  + 1", "delete a/new", "update b/other", "  - 2", "  + 1", "delete a/other", "delete a/same",
-            f"created 1, updated 1, deleted 3 at index {last_index(result)}; 1 unchanged"]
-        assert plans.contents(client, f"{folder}/") == {
-            "ab": "1", "b/new": "1", "b/other": "1", "b/same": "1", "b/extra": "2"}
-        done(cairn(ports, "undo", last_index(result)))
-        assert plans.contents(client, f"{folder}/") == before
+    client, ports, folder = plans.ready(cluster), ports_of(cluster), name
+    before, words = prepare_folders(client, folder), ("rename", f"{folder}/a/", f"{folder}/b")
+    result = cairn(ports, *words)
+    refused(result, f'"{folder}/b/other" ', "nothing was changed", "add --overwrite", status=4)
+    assert result.stdout == b"" and plans.contents(client, f"{folder}/") == before
+    assert json.loads(cairn(ports, *words, "--json").stdout)["change"] == "conflict"
+    result = cairn(ports, *words, "--overwrite", "--diff")
+    assert lines_of(result, folder) == [
+        "create b/new", "  + 1", "delete a/new", "update b/other", "  - 2", "  + 1", "delete a/other", "delete a/same",
+        f"created 1, updated 1, deleted 3 at index {last_index(result)}; 1 unchanged"]
+    assert plans.contents(client, f"{folder}/") == {
+        "ab": "1", "b/new": "1", "b/other": "1", "b/same": "1", "b/extra": "2"}
+    done(cairn(ports, "undo", last_index(result)))
+    assert plans.contents(client, f"{folder}/") == before
 
 
 def test_a_name_without_a_slash_is_the_value_if_it_exists(cluster, name):
-    client = plans.ready(cluster)
-    for planner, ports in each_planner(cluster):
-        folder = f"{name}/{planner}"
-        plans.write(client, {f"{folder}/db": "value", f"{folder}/db/host": "folder"})
-        for command, source, target in (("copy", "db", "copy"), ("rename", "db", "into/"), ("rename", "db", "moved")):
-            done(cairn(ports, command, f"{folder}/{source}", f"{folder}/{target}"))
-        assert plans.contents(client, f"{folder}/") == {"copy": "value", "into/db": "value", "moved/host": "folder"}
-        refused(cairn(ports, "copy", f"{folder}/copy", f"{folder}/moved/host"), "add --overwrite", status=4)
-        refused(cairn(ports, "copy", f"{folder}/none", f"{folder}/new"), f"{folder}/none", status=3)
-        for source, target in (("moved", "moved/inside"), ("copy", "copy"), ("copy", "")):
-            done(cairn(ports, "rename", f"{folder}/{source}", f"{folder}/{target}"), 2)
+    client, ports, folder = plans.ready(cluster), ports_of(cluster), name
+    plans.write(client, {f"{folder}/db": "value", f"{folder}/db/host": "folder"})
+    for command, source, target in (("copy", "db", "copy"), ("rename", "db", "into/"), ("rename", "db", "moved")):
+        done(cairn(ports, command, f"{folder}/{source}", f"{folder}/{target}"))
+    assert plans.contents(client, f"{folder}/") == {"copy": "value", "into/db": "value", "moved/host": "folder"}
+    refused(cairn(ports, "copy", f"{folder}/copy", f"{folder}/moved/host"), "add --overwrite", status=4)
+    refused(cairn(ports, "copy", f"{folder}/none", f"{folder}/new"), f"{folder}/none", status=3)
+    for source, target in (("moved", "moved/inside"), ("copy", "copy"), ("copy", "")):
+        done(cairn(ports, "rename", f"{folder}/{source}", f"{folder}/{target}"), 2)
 
 
 def test_command_lines_of_copy(cluster, name):
     with StandIn(lambda request: request.answer(500, {})) as node:
-        for words in ((), ("a",), ("", "b"), ("a", ""), ("a/", "a/b"), ("a", "b", "--curl"), ("a", "b" * 4097)):
+        for words in ((), ("a",), ("", "b"), ("a", ""), ("a", "b", "--curl"), ("a", "b" * 4097)):
             assert cairn([node.port], "copy", *words).returncode == 2, words
         assert not node.asked
     plans.write(plans.ready(cluster), {name: "1"})
@@ -82,20 +76,18 @@ def test_command_lines_of_copy(cluster, name):
 
 
 def test_locks_stay_and_other_values_keep_their_expiry(cluster, name):
-    client = plans.ready(cluster)
-    for planner, ports in each_planner(cluster):
-        folder = f"{name}/{planner}"
-        for rest, more in (("brief", {"ttl": "4m", "create": True}), ("offer", {"ttl": "2h"}), ("owner", {}),
-                           ("tied", {"lease": f"{folder}/a/owner"})):
-            client.put(f"{folder}/a/{rest}", "1", **more)
-        before = plans.listed(client, f"{folder}/")
-        lines = lines_of(cairn(ports, "rename", f"{folder}/a", f"{folder}/b", "--keys-only"), folder)
-        assert "create b/offer (with an expiry)" in lines and lines[-1].endswith("; 2 left out"), lines
-        after = plans.listed(client, f"{folder}/")
-        assert list(after) == ["a/brief", "a/owner", "b/offer", "b/tied"] and after["b/tied"]["lease"] == f"{folder}/a/owner"
-        old, new = (datetime.datetime.fromisoformat(value["expire"]) for value in (before["a/offer"], after["b/offer"]))
-        assert abs(new - old).total_seconds() < 5 * harness.slowness, (old, new)
-        refused(cairn(ports, "copy", f"{folder}/a/brief", f"{folder}/c"), "the value is left out")
+    client, ports, folder = plans.ready(cluster), ports_of(cluster), name
+    for rest, more in (("brief", {"ttl": "4m", "create": True}), ("offer", {"ttl": "2h"}), ("owner", {}),
+                       ("tied", {"lease": f"{folder}/a/owner"})):
+        client.put(f"{folder}/a/{rest}", "1", **more)
+    before = plans.listed(client, f"{folder}/")
+    lines = lines_of(cairn(ports, "rename", f"{folder}/a", f"{folder}/b", "--keys-only"), folder)
+    assert "create b/offer (with an expiry)" in lines and lines[-1].endswith("; 2 left out"), lines
+    after = plans.listed(client, f"{folder}/")
+    assert list(after) == ["a/brief", "a/owner", "b/offer", "b/tied"] and after["b/tied"]["lease"] == f"{folder}/a/owner"
+    old, new = (datetime.datetime.fromisoformat(value["expire"]) for value in (before["a/offer"], after["b/offer"]))
+    assert abs(new - old).total_seconds() < 5 * harness.slowness, (old, new)
+    refused(cairn(ports, "copy", f"{folder}/a/brief", f"{folder}/c"), "the value is left out")
 
 
 def test_any_bytes_are_copied_and_secrets_stay_hidden(cluster, name):
@@ -103,10 +95,10 @@ def test_any_bytes_are_copied_and_secrets_stay_hidden(cluster, name):
     odd = os.fsdecode(b"\x1b[2J\xff")
     done(cairn(ports_of(cluster), "set", f"{name}/{odd}/{odd}", "-", stdin=ALL_BYTES))
     client.put(f"{name}/password", "hunter2")
-    for planner, ports in each_planner(cluster):
-        assert b"\x1b" not in done(cairn(ports, "copy", f"{name}/{odd}", f"{name}/{planner}{odd}"))
-        assert done(cairn(ports_of(cluster), "get", f"{name}/{planner}{odd}/{odd}")) == ALL_BYTES
-        assert b"hunter2" not in done(cairn(ports, "copy", f"{name}/password", f"{name}/{planner}", "--diff"))
+    ports = ports_of(cluster)
+    assert b"\x1b" not in done(cairn(ports, "copy", f"{name}/{odd}", f"{name}/copy{odd}"))
+    assert done(cairn(ports_of(cluster), "get", f"{name}/copy{odd}/{odd}")) == ALL_BYTES
+    assert b"hunter2" not in done(cairn(ports, "copy", f"{name}/password", f"{name}/copy", "--diff"))
 
 
 def test_steps_keep_a_value_and_its_source_together(cluster, name):
@@ -114,7 +106,8 @@ def test_steps_keep_a_value_and_its_source_together(cluster, name):
     for command in ("copy", "rename"):
         source, target = f"{name}/{command}/a/", f"{name}/{command}/b/"
         plans.write(client, numbered(source, 200, "mine"))
-        interfere = before_write(3, lambda _, source=source: client.put(f"{source}00150", "theirs"))
+        step = 2 if command == "copy" else 3  # a renamed value counts twice
+        interfere = before_write(step, lambda _, source=source: client.put(f"{source}00150", "theirs"))
         with small_node(cluster.nodes[0], interfere) as node:
             refused(cairn([node.port], command, source, target), f'"{source}00150" meanwhile', "128 of 200 changes")
             assert plans.contents(client, target) == numbered("", 128, "mine")
@@ -139,10 +132,10 @@ def test_rights_for_a_copy(make_cluster):
     client = plans.ready(cluster)
     plans.write(client, numbered("a/", 100, "x"))
     team = {"CAIRN_TOKEN": cluster.create_token("read a/", "write b/")[0]}
-    for planner, ports in each_planner(cluster):
-        for more in ((), ("--dry-run",)):
-            refused(cairn(ports, "rename", "a", f"b/{planner}", *more, environment=team), "token", "nothing was changed")
-            refused(cairn(ports, "copy", "secret", f"b/{planner}", *more, environment=team), "token")
-        assert not plans.listed(client, f"b/{planner}/")
-        assert cairn(ports, "copy", "a", f"b/{planner}", environment=team).returncode == 0
-        assert len(plans.listed(client, f"b/{planner}/")) == 100
+    ports = ports_of(cluster)
+    for more in ((), ("--dry-run",)):
+        refused(cairn(ports, "rename", "a", "b", *more, environment=team), "token", "nothing was changed")
+        refused(cairn(ports, "copy", "secret", "b", *more, environment=team), "token")
+    assert not plans.listed(client, "b/")
+    assert cairn(ports, "copy", "a", "b", environment=team).returncode == 0
+    assert len(plans.listed(client, "b/")) == 100

@@ -4,7 +4,6 @@ import pathlib
 
 from commands import cairn, done, ports_of
 from folders import refused
-from plan_commands import each_planner
 from plans import comment_of, contents, ready, write
 
 
@@ -40,18 +39,18 @@ def test_a_folder_and_its_past(cluster, name):
 
 def test_a_copy_applies_what_was_reviewed(cluster, name):
     client = ready(cluster)
-    for planner, ports in each_planner(cluster):
-        a, b = (f"{name}/{planner}/{folder}/" for folder in "ab")
-        write(client, {a + "pool": "20", b + "extra": ""})
-        words = ("copy", a, b, "--prune")
-        summary = json.loads(done(cairn(ports_of(cluster), *words, "--dry-run", "--json")).splitlines()[-1])
-        write(client, {a + "pool": "unreviewed"})
-        assert cairn(ports, *words, "--planned-at", str(summary["planned_at"])).returncode == 4
-        assert contents(client, b) == {"extra": ""}
-        planned_at = done(cairn(ports_of(cluster), *words, "--dry-run")).partition(b"--planned-at ")[2].split()[0]
-        write(client, {a + "later": "", b + "stays": ""})
-        assert cairn(ports, *words, "--planned-at", planned_at).returncode == 0
-        assert contents(client, b) == {"pool": "unreviewed", "stays": ""}
+    ports = ports_of(cluster)
+    a, b = (f"{name}/{folder}/" for folder in "ab")
+    write(client, {a + "pool": "20", b + "extra": ""})
+    words = ("copy", a, b, "--prune")
+    summary = json.loads(done(cairn(ports_of(cluster), *words, "--dry-run", "--json")).splitlines()[-1])
+    write(client, {a + "pool": "unreviewed"})
+    assert cairn(ports, *words, "--planned-at", str(summary["planned_at"])).returncode == 4
+    assert contents(client, b) == {"extra": ""}
+    planned_at = done(cairn(ports_of(cluster), *words, "--dry-run")).partition(b"--planned-at ")[2].split()[0]
+    write(client, {a + "later": "", b + "stays": ""})
+    assert cairn(ports, *words, "--planned-at", planned_at).returncode == 0
+    assert contents(client, b) == {"pool": "unreviewed", "stays": ""}
 
 
 def test_a_reviewed_plan_without_changes_can_be_outdated(cluster, name):

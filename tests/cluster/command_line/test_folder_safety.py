@@ -148,15 +148,15 @@ def test_a_dry_sync_fails_like_the_real_one(make_cluster, directory):
     for number, (token, files, more, cause) in enumerate((
             (writer, {"a": full + b"x"}, (), "too large"), (partial, {"a": b"x", "z": b"x"}, (), "token"),
             (writer, {f"a{i}": full for i in range(40)}, ("--atomic",), "--atomic"),
-            (limited, {"a": b"x" * 796}, (), ""), (limited, {"a": b"x" * 795}, (), None),
-            (limited, {"b": b"x" * 795}, ("--prune",), None), (writer, {f"a{i}": full for i in range(250)}, (), ""))):
+            (limited, {"a": b"x" * 796}, (), "1000 bytes"), (limited, {"a": b"x" * 795}, (), None),
+            (limited, {"b": b"x" * 795}, ("--prune",), None), (writer, {f"a{i}": full for i in range(250)}, (), "is full"))):
         sync = ("sync", fill(f"{directory}/{number}", files), "app", "--keys-only", *more)
         before = done(cairn(ports, "export", "app/", environment=reader))
         dry = cairn(ports, *sync, "--dry-run", environment=token)
         assert done(cairn(ports, "export", "app/", environment=reader)) == before
         real = cairn(ports, *sync, environment=token)
         assert (dry.returncode, real.returncode) == ((4, 0) if cause is None else (1, 1)), (number, dry, real)
-        assert cause is None or (cause or "quota").encode() in dry.stderr, (number, dry)
+        assert cause is None or cause.encode() in dry.stderr, (number, dry)
     refused(cairn(ports, "sync", f"{directory}/1", "app", "--dry-run", environment=reader), "may not write", status=4)
 
 

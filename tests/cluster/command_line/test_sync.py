@@ -77,7 +77,7 @@ def test_a_large_change_is_announced(cluster, name, directory):
         assert not stored(ports, name)
         os.remove(os.path.join(directory, "zz"))
         result = cairn(small, "sync", directory, name, "--json")
-        assert result.returncode == 0 and b"they take 2" in result.stderr, result
+        assert result.returncode == 0 and b"they take several" in result.stderr, result
         first, *_, counts = map(json.loads, result.stdout.splitlines())
         assert first == {"change": "create", "name": f"{name}/000"} and counts["created"] == 129 == len(stored(ports, name))
         fill(directory, {f"{i:03}": b"2" for i in range(128)})
@@ -140,7 +140,7 @@ def test_locks_and_leases_are_left_out(cluster, name, directory):
         "left out session (is the lease of other values)\nnothing to change; 1001 unchanged; 4 left out\n")
     client.put(f"{name}/promo", "x", ttl="4m")
     lines = done(cairn(ports, "sync", directory, name, "--prune", "--json")).splitlines()
-    deleted, first, *_, counts = map(json.loads, lines)
+    first, _, _, deleted, _, counts = map(json.loads, lines)
     assert deleted == {"change": "delete", "name": f"{name}/promo"} and counts["left_out"] == 4, counts
     assert first == {"change": "left_out", "name": f"{name}/locks/in-file", "reason": "is a lock"}
     assert [(rest, value["index"]) for rest, value in stored(ports, name).items()] == [

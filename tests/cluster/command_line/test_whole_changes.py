@@ -9,7 +9,7 @@ from commands import cairn, done, lines_of, ports_of
 from folders import refused, stored
 from plan_commands import before_write, last_index, take_back
 from plans import OPERATIONS_MAX, numbered
-from stand_in import StandIn, proxy
+from stand_in import StandIn, proxy, small_node
 
 
 def settings(directory, count, value):
@@ -46,10 +46,10 @@ def test_the_limit_and_one_more(cluster, name, directory):
     larger = settings(directory, OPERATIONS_MAX + 1, "2")
     refused(cairn(ports, "sync", larger, name, "--atomic"), "10001 changes are too many", "nothing was changed")
     result = cairn(ports, "sync", larger, name, "-m", "both steps")
-    refused(result, "they take 2", status=0)
+    refused(result, "they take several", status=0)
     assert {value["comment"] for value in plans.listed(client, f"{name}/", "&details=true").values()} == {"both steps"}
     refused(cairn(ports, "undo", "--last", name, "--dry-run"), "takes back one transaction", status=0)
-    refused(take_back(ports, result), "they take 2", status=0)
+    refused(take_back(ports, result), "they take several", status=0)
     assert plans.contents(client, f"{name}/") == numbered("K", OPERATIONS_MAX, "1")
     assert cairn(ports, "import", larger, name, "--replace").stdout == b"imported 10001 values\n"
     assert len(indexes(client, name)) == 2
@@ -70,7 +70,10 @@ def test_a_small_change_needs_no_more_requests(cluster, name, directory):
     plans.ready(cluster)
     with proxy(cluster.nodes[0]) as node:
         index = last_index(cairn([node.port], "sync", settings(directory, 128, "1"), name, "-m", "why"))
-        assert paths(node) == ["/v1/values", "/v1/txn"]
+        assert paths(node) == ["/v1/values", "/v1/sync", "/v1/sync"]
+        node.asked.clear()
+        done(cairn([node.port], "sync", settings(directory, 128, "1"), name))
+        assert paths(node) == ["/v1/values"]
         for words in (("undo", index), ("revert", f"{name}/", "--to", index), ("rename", f"{name}/", f"{name}-new")):
             node.asked.clear()
             done(cairn([node.port], *words, "-m", "why"))
@@ -78,9 +81,13 @@ def test_a_small_change_needs_no_more_requests(cluster, name, directory):
 
 
 def test_a_message_lists_only_a_few_names(cluster, name, directory):
-    client = plans.ready(cluster)
-    interfere = before_write(1, lambda _: plans.write(client, numbered(f"{name}/K", 600, "theirs")))
-    with proxy(cluster.nodes[0], interfere) as node:
+    plans.ready(cluster)
+
+    def fail_conditions(request):
+        request.answer(412, {"failed": [{"name": each} for each in numbered(f"{name}/K", 600, None)]})
+        return True
+
+    with proxy(cluster.nodes[0], before_write(1, fail_conditions)) as node:
         result = cairn([node.port], "sync", settings(directory, 600, "mine"), name)
     refused(result, '/K00009" and at least ', " more meanwhile", "nothing was changed", status=4)
     assert b"K00010" not in result.stderr, result
@@ -118,25 +125,33 @@ def test_a_plan_beyond_the_node_is_written_in_steps(make_cluster):
     assert {value["comment"] for value in plans.listed(client, "a/", "&details=true").values()} == {"each step"}
 
 
-def test_the_command_plans_if_the_node_has_no_memory_for_it(cluster, name):
-    client = plans.ready(cluster)
-    index = plans.write(client, numbered(f"{name}/", 300, "x"))
-
-    def refuse_plans(request):
-        if request.path.startswith("/v1/undo"):
-            request.answer(409, {"reason": "too_many_changes", "outcome": "not_applied"})
-        return request.path.startswith("/v1/undo")
-
-    with proxy(cluster.nodes[0], refuse_plans) as node:
-        done(cairn([node.port], "undo", str(index), "--atomic"))
-        assert paths(node).count("/v1/undo") == paths(node).count("/v1/txn") == 1
-    assert not plans.listed(client, f"{name}/")
-
-
 def test_a_node_need_not_compare_a_huge_folder_twice():
     change = {"name": "a/b", "type": "deleted", "prev_value": {"value": "x", "index": 7}}
-    for unchanged, route in ((99_999, "/v1/revert"), (100_000, "/v1/txn")):
-        plan = {"index": 9, "changes": [change], "skipped": [], "conflicts": [], "unchanged": unchanged}
-        with StandIn(lambda request, plan=plan: request.answer(200, plan)) as node:
+    for unchanged, names in ((100_000, None), (100_001, ["YS9i"])):
+        plan, bodies = {"index": 9, "changes": [change], "skipped": [], "unchanged": unchanged, "steps": "any"}, []
+
+        def respond(request, plan=plan, bodies=bodies):
+            bodies.append(json.loads(request.body))
+            request.answer(200, plan)
+
+        with StandIn(respond) as node:
             done(cairn([node.port], "revert", "a/", "--to", "5"))
-            assert paths(node) == ["/v1/revert", route]
+        assert [body.get("names_base64") for body in bodies] == [None, names]
+
+
+def test_a_sync_fails_if_another_one_has_come_in_between(cluster, name, directory):
+    client = plans.ready(cluster)
+    for more, theirs in (((), {f"{name}/K00000": "theirs"}), (("--prune",), {f"{name}/other": "theirs"})):
+        plans.write(client, {f"{name}/K00000": "1"})
+        with small_node(cluster.nodes[0], before_write(1, lambda _, theirs=theirs: plans.write(client, theirs))) as node:
+            refused(cairn([node.port], "sync", settings(directory, 2, "1"), name, *more), "meanwhile", status=4)
+        assert client.get(f"{name}/K00001").status == 404
+
+
+def test_a_sync_in_parts_prunes_no_excluded_value(make_cluster, directory):
+    cluster = make_cluster(1, ("--max-value-bytes", "4096"))
+    client = plans.ready(cluster)
+    plans.write(client, {"a/K00000x": "old", "a/K00030.keep": "kept", "a/z": "old", "a/folder/": ""})
+    result = cairn(ports_of(cluster), "sync", settings(directory, 60, "x" * 4000), "a/", "--prune", "--exclude", "*.keep")
+    refused(result, "they take several", status=0)
+    assert plans.contents(client, "a/") == {**numbered("K", 60, "x" * 4000), "K00030.keep": "kept", "folder/": ""}

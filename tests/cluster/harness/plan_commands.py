@@ -2,15 +2,7 @@
 import re
 import shlex
 
-from commands import cairn, ports_of
-from stand_in import small_node
-
-
-def each_planner(cluster):
-    """Yields a word and ports: first those of the nodes, which make the plan, then one where the command must."""
-    yield "node", ports_of(cluster)
-    with small_node(cluster.nodes[0]) as node:
-        yield "own", [node.port]
+from commands import cairn
 
 
 def lines_of(result, name):

@@ -86,8 +86,19 @@ def preview_pages(client: Client, route: str, **body: Any) -> Iterator[Json]:
     body |= {"planned_at": page["index"], **({"to": page["to"]} if route == "revert" else {})}
     yield page
     while after := {f"after{end}": page[f"next{end}"] for end in ("", "_base64") if f"next{end}" in page}:
+        body |= {"steps": page["steps"]} if "steps" in page else {}
         page = carry_out(client, route, dry_run=True, **body, **after)
         yield page
+
+
+def each_step(client: Client, route: str, page_limit: int = 1000, **body: Any) -> Iterator[Json]:
+    """Previews the plan, and applies it in steps. Each request waits until the caller has taken the last response."""
+    *_, last = pages = list(preview_pages(client, route, steps=True, **{**body, "limit": page_limit}))
+    assert not any(page["conflicts"] or "refusal" in page for page in pages), pages
+    body |= {"planned_at": last["index"], **({"to": last["to"]} if route == "revert" else {})}
+    while "steps" in last:
+        last = carry_out(client, route, steps=last["steps"], **body, **({"after": last["next"]} if "next" in last else {}))
+        yield last
 
 
 def preview(client: Client, route: str, **body: Any) -> Json:

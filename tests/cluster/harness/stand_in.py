@@ -3,6 +3,8 @@ import http.server
 import json
 import threading
 
+PLAN_ROUTES = ("/v1/undo", "/v1/revert", "/v1/copy", "/v1/rename", "/v1/sync")
+
 
 class StandIn:
     """`respond(request)` answers with the methods of Request. `asked` has the targets so far."""
@@ -63,18 +65,24 @@ def proxy(node, before=lambda request: None, edit=str):
 
 
 def small_node(node, before=lambda request: None):
-    """Like proxy(), but it takes 128 operations and makes no plans. So a command plans, and writes in steps."""
+    """Like proxy(), but a transaction has at most 128 operations, and a plan at most 128 changes."""
     def respond(request):
+        def ask(body):
+            client = node.client()
+            sent = {key: request.headers[key] for key in ("Authorization", "Content-Type") if key in request.headers}
+            answer = client.request(request.command, request.path, body or None, sent)
+            client.close()
+            return answer
+
         path = request.path.partition("?")[0]
-        if path in ("/v1/undo", "/v1/revert", "/v1/copy", "/v1/rename"):
+        plan = json.loads(request.body) if path in PLAN_ROUTES else {"dry_run": True}
+        is_whole = "dry_run" not in plan and "steps" not in plan
+        if is_whole and len(ask({**plan, "dry_run": True}).json.get("changes", ())) > 128:
             request.answer(409, {"code": "CONFLICT", "reason": "too_many_changes", "detail": "The plan is too large."})
         elif path == "/v1/txn" and len(json.loads(request.body)["operations"]) > 128:
             request.answer(400, {"detail": "The transaction has too many operations.", "outcome": "not_applied"})
         elif not before(request):
-            client = node.client()
-            sent = {key: request.headers[key] for key in ("Authorization", "Content-Type") if key in request.headers}
-            answer = client.request(request.command, request.path, request.body or None, sent)
-            client.close()
+            answer = ask(request.body if is_whole or "dry_run" in plan else {**plan, "limit": 128})
             status = path == "/v1/cluster" and {**answer.json, "max_operations": 128}
             kept = [(key, answer.headers[key]) for key in ("Cairn-Index", "Cairn-Now") if key in answer.headers]
             request.answer(answer.status, status or answer.body, headers=kept)

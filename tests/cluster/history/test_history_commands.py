@@ -216,28 +216,6 @@ def test_locks_and_leases_are_left_out(cluster, name):
     assert client.get(f"{name}/brief").status == 404
 
 
-def test_several_changes_of_a_name_in_one_entry():
-    """`a` expired and was created again, and `b` was deleted and created again."""
-    def created(name):
-        return {"index": 9, "type": "created", "name": name, "value": "new"}
-
-    def deleted(name, **expiry):
-        return {"index": 9, "type": "deleted", "name": name, "expired": bool(expiry), "value": "old",
-                "prev_value": {"value": "old", "index": 3, **expiry}}
-
-    expire = "2026-01-01T00:00:00.000Z"
-    entry = [created("b"), deleted("b"), created("a"), deleted("a", expire=expire), deleted("c", expire=expire)]
-    written = []
-
-    def respond(request):
-        written.extend(json.loads(request.body or "{}").get("operations", ()))
-        request.answer(200, {"changes": entry if "until=9" in request.path else [], "values": [], "index": 10})
-
-    with StandIn(respond) as node:
-        assert b"left out c (would have expired by now)" in done(cairn([node.port], "undo", "9"))
-    assert written == [{"delete": {"name": "a", "prev_index": 9}}, put("b", "old", prev_index=9)], written
-
-
 @harness.quick
 def test_revert_keeps_to_its_folder(cluster, name):
     client, ports = prepare(cluster)
@@ -263,7 +241,7 @@ def test_steps_say_how_far_they_got(cluster, name):
     with small_node(cluster.nodes[0], before_write(3, lambda _: client.put(f"{name}/299", "theirs"))) as node:
         refused(cairn([node.port], "undo", str(index), "--atomic"), "300 changes are too many")
         result = cairn([node.port], "undo", str(index))
-    refused(result, "they take 3", '/299" meanwhile', "256 of 300 changes were applied",
+    refused(result, "they take several", '/299" meanwhile', "256 of 300 changes were applied",
             f"see cairn revert {name}/ --to {index - 1}")
     assert len(stored(ports, name)) == 257
     take_back(ports, result)
@@ -318,11 +296,11 @@ def test_rights_quotas_and_forget(make_cluster):
         then = transact(client, *(put(f"a/{i:03}", "x") for i in range(first, first + 100)))
     index = delete_prefix(client, "a/")
     with small_node(cluster.nodes[0]) as node:
-        for through, cause in ((ports, "30000 bytes"), ([node.port], "would exceed the quota")):
+        for through in (ports, [node.port]):
             refused(cairn(through, "undo", str(both), environment=team), "can't read 1 of the changes")
             refused(cairn(through, "undo", str(index), environment=partial), "nothing was changed")
-            refused(cairn(through, "undo", str(index), environment=small), cause, "nothing was changed")
-            refused(cairn(through, "undo", str(index), "--dry-run", environment=small), "would exceed the quota")
+            refused(cairn(through, "undo", str(index), environment=small), "30000 bytes", "nothing was changed")
+            refused(cairn(through, "undo", str(index), "--dry-run", environment=small), "30000 bytes")
     assert done(cairn(ports, "list", "a/", "--keys-only", environment=admin)) == b""
     # The folder is over its quota in between, unless the deletion comes first.
     transact(client, put("a/z", "x" * 100_000))
@@ -385,7 +363,7 @@ def test_undo_of_several_indexes(cluster, name):
     first, second, third = (str(client.put(f"{name}/a", value).json["index"]) for value in "123")
     refused(cairn(ports, "undo", first, third), f"has changed since: index {second}", status=4)
     assert cairn(ports, "undo", "999999999").returncode == 3
-    for words in ((), ("5-4",), ("4-",), ("3-5", "5"), ("1-9999999",), ("--last", ""), ("--last", "a", "b")):
+    for words in ((), ("5-4",), ("4-",), ("3-5", "5"), ("--last", ""), ("--last", "a", "b")):
         done(cairn(ports, "undo", *words), 2)
     done(cairn(ports, "undo", f"{second}-{third}"))
     assert contents(ports, name) == {"a": "1"}
@@ -441,6 +419,9 @@ def test_undo_last_warns_of_earlier_batches():
 
     def respond(request):
         changes = [change(8)] * 128 if "until=8" in request.path else [] if "since=9" in request.path else [change(9)]
+        if request.path.startswith("/v1/undo"):
+            request.answer(200, {"index": 10, "changes": [], "skipped": [], "steps": "any"})
+            return
         request.answer(200, {"changes": changes, "values": [], "index": 10, "cluster_id": "1" * 16, "store": "default"})
 
     with StandIn(respond) as node:

@@ -3,8 +3,7 @@ import contextlib
 
 import previous_version
 from cluster_backups import cairn
-from commands import cairn as run
-from plan_commands import each_planner
+from commands import cairn as run, ports_of
 from plans import carry_out, contents, listed, outline, preview, ready, send, transact, write
 from stores import expect
 
@@ -44,9 +43,9 @@ def test_an_undo_refuses_to_delete_the_only_copy():
             refused = expect(send(client, "undo", indexes=[renamed], **members), 409, "conflicting_changes")
             assert [(each["name"], each["reason"]) for each in refused.json["conflicts"]] == [(name, "only_copy")]
             assert outline(preview(client, "undo", indexes=[renamed], limit=1, **members))[name] == "!only_copy"
-        for _, ports in each_planner(cluster):
-            refused = run(ports, "undo", str(renamed), "--skip-conflicts")
-            assert refused.returncode == 4 and b'"new/x" may have the only copy of "old/x"' in refused.stderr, refused
+        ports = ports_of(cluster)
+        refused = run(ports, "undo", str(renamed), "--skip-conflicts")
+        assert refused.returncode == 4 and b'"new/x" may have the only copy of "old/x"' in refused.stderr, refused
         for name in ("old/y", "new/y"):
             carry_out(client, "undo", indexes=[renamed], names=[name])
         carry_out(client, "undo", indexes=[flipped], skip_conflicts=True)

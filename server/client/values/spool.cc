@@ -1,4 +1,4 @@
-#include "server/client/import/spool.h"
+#include "server/client/values/spool.h"
 
 #include <algorithm>
 #include <cerrno>
@@ -10,7 +10,7 @@
 #include "server/base/temporary_file.h"
 #include "server/client/terminal/output.h"
 
-namespace cairn::client::importing {
+namespace cairn::client {
 namespace {
 
 constexpr std::size_t tail_bytes_max = std::size_t{1} << 20U;
@@ -94,4 +94,4 @@ void SpoolReader::fill(std::size_t count) {
     spool_->read(buffer_offset_, buffer_.data(), buffer_.size());
 }
 
-}  // namespace cairn::client::importing
+}  // namespace cairn::client

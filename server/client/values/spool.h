@@ -9,7 +9,7 @@
 #include "raft/base/descriptor.h"
 #include "server/client/terminal/failure.h"
 
-namespace cairn::client::importing {
+namespace cairn::client {
 
 // Keeps up to 1 MiB in memory, and the rest in a file in $TMPDIR that has no name and that only
 // this user can read. Throws Failure if that file fails.
@@ -62,4 +62,4 @@ class SpoolReader {
     std::size_t used_bytes_ = 0;
 };
 
-}  // namespace cairn::client::importing
+}  // namespace cairn::client
