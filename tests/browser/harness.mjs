@@ -150,17 +150,28 @@ export async function watchCopies(page) {
 }
 
 /** Makes the page see a cluster with small transactions, so that a few values take several steps. */
-export async function limitOperations(page, max_operations = 128) {
-  await page.route(({ pathname }) => pathname === "/v1/cluster", async (route) => {
-    const json = await route.fetch().then((response) => response.json()).catch(() => null);
-    await (json ? route.fulfill({ json: { ...json, max_operations } }) : route.abort()).catch(() => {});
-  });
+export async function limitOperations(page, limit = 128) {
+  // In the page, because a request passes only one of Playwright's routes.
+  await page.addInitScript((limit) => {
+    const send = window.fetch;
+    let changes = 0;
+    window.fetch = async (url, init) => {
+      const request = /\/v1\/(undo|revert|copy|rename|sync)\?/.test(url) ? JSON.parse(init.body) : {};
+      if (!request.steps) return send(url, init);
+      if (!request.dry_run) return send(url, { ...init, body: JSON.stringify({ ...request, limit }) });
+      const response = await send(url, init);
+      if (!response.ok) return response;
+      const plan = await response.json();
+      changes = (request.steps === true ? 0 : changes) + plan.changes.length;
+      return new Response(JSON.stringify({ ...plan, needs_steps: changes > limit }), response);
+    };
+  }, limit);
   await page.reload();
 }
 
-/** `handle` gets each undo, revert, copy and rename that is no dry run. Returns a function that ends this. */
+/** `handle` gets each undo, revert, copy, rename and sync that is no dry run. Returns a function that ends this. */
 export async function routePlanWrites(page, handle) {
-  const pattern = /\/v1\/(undo|revert|copy|rename)\?/;
+  const pattern = /\/v1\/(undo|revert|copy|rename|sync)\?/;
   await page.route(pattern, (route) => (route.request().postDataJSON().dry_run ? route.continue() : handle(route)));
   return () => page.unroute(pattern);
 }

@@ -67,6 +67,7 @@ import "./scenarios_readme.mjs";
 import "./scenarios_security.mjs";
 import "./scenarios_settings.mjs";
 import "./scenarios_sight.mjs";
+import "./scenarios_steps.mjs";
 import "./scenarios_stores.mjs";
 import "./scenarios_streams.mjs";
 import "./scenarios_sync.mjs";

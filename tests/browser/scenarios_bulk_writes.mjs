@@ -69,12 +69,12 @@ async function dialog({ cluster, client, store, token }, browser, query, begin) 
   const { commit_index } = await statusOf(client);
   await begin(page);
   const confirm = page.getByRole("dialog").getByRole("button", { name: /^(Import|Revert) \d/, disabled: false });
-  const failure = page.getByRole("dialog").getByText(/has room for|token (can't|may not)|\d of \d+ values( were written)?\./);
+  const failure = page.getByRole("dialog").getByText(/is full|allows at most|token doesn't allow|\d of \d+ values( were written)?\./);
   await confirm.or(failure).waitFor();
   if (await confirm.isVisible()) await writeAll(page, await confirm.textContent());
   await toast(page).getByText(/^(Imported|Reverted)/).or(failure).waitFor();
   const error = (await failure.allInnerTexts()).join("");
-  await close(/401|507/);
+  await close(/401|413|507/);
   return { error, commit_index };
 }
 
@@ -107,7 +107,7 @@ for (const [name, tool] of Object.entries(tools)) {
       for await (const value of setup.client.list("app/")) values.push(value);
       const what = `${row.title}: ${error}`;
       if (row.refusal) {
-        good(error.includes(row.refusal), what);
+        good(error.toLowerCase().includes(row.refusal), what);
         equal((await statusOf(setup.client)).commit_index, commit_index, `${what}: the log index`);
       } else {
         good(row.is_unsure ? values.length > 0 : error === "" && exportOf(values) === exportOf(setup.wanted), what);

@@ -121,7 +121,7 @@ scenario("changes: an import with too many values takes several transactions", a
   await limitOperations(page);
   await field(page).waitFor();
   await offerImport(page, numbered("a/", 200));
-  await dialog(page).getByText("This takes 2 transactions").waitFor();
+  await dialog(page).getByText("This takes several transactions").waitFor();
   await button(page, "Import 200 values").click();
   await toast(page).getByText("Imported 200 values.").waitFor();
   same(await lastWrite(cairn), [72, undefined], "the last step");
@@ -130,7 +130,7 @@ scenario("changes: an import with too many values takes several transactions", a
 
 scenario("changes: an import that a proxy refuses takes steps, after another click", async (browser) => {
   const { cairn, page, close } = await prepare(browser, "#/values?prefix=a/");
-  await page.route("**/v1/txn?*", (route) => (route.request().postData().length > 40_000 ? route.fulfill({ status: 413, body: "" }) : route.continue()));
+  await page.route("**/v1/sync?*", (route) => (route.request().postData().length > 40_000 ? route.fulfill({ status: 413, body: "" }) : route.continue()));
   await offerImport(page, numbered("a/", 100, { value: "x".repeat(1000) }));
   await button(page, "Import 100 values").click();
   await dialog(page).getByText("This is too much for one transaction. Nothing was written.").waitFor();
@@ -204,7 +204,7 @@ longScenario("changes: a rename beyond one transaction takes steps, and so does 
   const { cairn, page, close } = await prepare(browser, "#/values?prefix=a/");
   await putAll(cairn, numbered("a/", 6000));
   await compare(page, "Rename…", "b/");
-  await dialog(page).getByText("This takes 2 transactions").waitFor();
+  await dialog(page).getByText("This takes several transactions").waitFor();
   await confirm(page, "move", "Rename 6,000 values");
   same(await lastWrite(cairn), [2000, "move"], "the last step");
   await button(toast(page), "Undo").click();
@@ -213,7 +213,7 @@ longScenario("changes: a rename beyond one transaction takes steps, and so does 
   await close();
 });
 
-longScenario("changes: a rename of 28 MiB is undone, although the node can't plan that at once", async (browser) => {
+longScenario("changes: a rename of 28 MiB is undone", async (browser) => {
   const { cairn, page, close } = await prepare(browser, "#/values?prefix=a/");
   for (const { name, value } of numbered("a/", 28)) await cairn.set(name, value.padEnd(1 << 20, "x"));
   await compare(page, "Rename…", "b/");

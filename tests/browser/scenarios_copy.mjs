@@ -141,7 +141,7 @@ scenario("copy: a rename in several transactions survives a lost response and a 
     return route.fulfill({ status: 507, json: { status: 507, detail: "The store is full.", code: "QUOTA_EXCEEDED", outcome: "not_applied" } });
   });
   await begin(page, "Rename…", "new/");
-  await says(page, "This takes 3 transactions");
+  await says(page, "This takes several transactions");
   await press(page, "Rename 150 values");
   await says(page, "64 of 150 values are done.");
   same(Object.values(await contents(client)), Object.values(values), "each value exists once");
@@ -244,6 +244,24 @@ scenario("copy: one undo takes back a second attempt that got no response", asyn
   await close(/ERR_FAILED/);
 });
 
+scenario("copy: a step without a response is found later, also if it moved values onto equal ones", async (browser) => {
+  const values = { ...numbered("a/", 30), ...numbered("b/", 20) };
+  const { client, page, close } = await prepare(browser, values, "#/values?prefix=a/");
+  let writes = 0;
+  await limitOperations(page, 10);
+  const unroute = await routePlanWrites(page, (route) => ((writes += 1) > 1 ? route.fetch().then(() => route.abort()) : route.continue()));
+  await begin(page, "Rename…", "b/");
+  await press(page, "Rename 30 values");
+  await says(page, /check whether .* applied\. At least \d+ of 30 values are done/i);
+  await unroute();
+  await press(page, "Compare again");
+  await press(page, /^Rename \d+ values$/);
+  await toast(page).getByText("Renamed 30 values from a/ to b/.").waitFor();
+  await undo(page, /^Undo \d+ changes$/);
+  same(await contents(client), values, "after one undo");
+  await close(/ERR_FAILED/);
+});
+
 scenario("copy: an undo that stops halfway can be finished", async (browser) => {
   const { client, page, close } = await prepare(browser, numbered("a/", 70), "#/values?prefix=a/");
   await limitOperations(page);
@@ -325,7 +343,7 @@ scenario("copy: rights and quotas are explained first, in another store", async 
   await begin(page, "Copy to…", "other/");
   await says(page, "You have no right to read other/");
   await says(page, "store shop");
-  for (const [target, text] of [["prod/", "You have no right to change prod/big."], ["team/b/", "your token's limit for team/ has room for"]]) {
+  for (const [target, text] of [["prod/", `Your token doesn't allow writing "prod/big". You can still compare.`], ["team/b/", 'allows at most 4000 bytes under "team/"']]) {
     await compareWith(page, target);
     await says(page, text);
     good(await dialog(page).getByRole("button", { name: "Copy 1 value" }).isDisabled(), target);
@@ -361,17 +379,17 @@ scenario("copy: a value whose name ends with a slash is copied alone", async (br
 scenario("copy: what the node refuses as one transaction takes steps, after another click", async (browser) => {
   const { client, page, close } = await prepare(browser, numbered("a/", 8), "#/values?prefix=a/");
   const refusal = { status: 409, json: { status: 409, code: "CONFLICT", reason: "too_many_changes", outcome: "not_applied" } };
-  await routePlanWrites(page, (route) => (route.request().postDataJSON().names.length > 2 ? route.fulfill(refusal) : route.continue()));
+  await routePlanWrites(page, (route) => (route.request().postDataJSON().steps ? route.continue() : route.fulfill(refusal)));
   await begin(page, "Rename…", "b/");
   await press(page, "Rename 8 values");
   await says(page, "This is too much for one transaction. Nothing was written.");
-  await says(page, "This takes 2 transactions");
+  await says(page, "This takes several transactions");
   await client.set("a/1007", "newer");
   await press(page, "Rename 8 values");
   await says(page, "changed since the preview. Nothing was written.");
   await client.set("a/1007", "7");
   for (const name of ["Compare again", "Rename 8 values"]) await press(page, name);
-  await says(page, "This takes 2 transactions");
+  await says(page, "This takes several transactions");
   await press(page, "Rename 8 values");
   await toast(page).getByText("Renamed 8 values").waitFor();
   same(await contents(client), numbered("b/", 8), "renamed");

@@ -116,7 +116,7 @@ scenario("folders: an import shows its differences, and writes nothing else", as
   );
   await button(page, "Import 1 value").waitFor();
   await page.getByLabel("Replace values that differ").check();
-  const preview = ["change stage/text one three", "skip stage/old it has expired", "skip stage/tied its lease stage/old has expired", "create stage/new n", "same stage/same one two"];
+  const preview = ["change stage/text one three", "skip stage/old would have expired by now", "skip stage/tied would be tied to a lease that doesn't exist", "create stage/new n", "same stage/same one two"];
   await button(page, "Import 2 values").waitFor();
   same(await texts(dialog(page).locator("summary")), preview, "the preview");
   await dialog(page).locator(".added", { hasText: "three" }).waitFor();
@@ -155,15 +155,19 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
   await checkAccess(page, "another format");
   const many = (count, value) => numbered("app/", count).map((name) => ({ name, value }));
   await offer(page, lines(...many(300, "x".repeat(1900))));
-  await dialog(page).getByText(/This import needs .* but the store has room for 488 KiB/).waitFor();
+  await dialog(page).getByText("The store is full.").waitFor();
   good(await button(page, "Import 300 values").isDisabled(), "too much");
   await offer(page, lines(...many(200, "x"), { name: "app/large", value: "x".repeat(2001) }));
-  await button(page, "Import 201 values").click();
-  await dialog(page).getByText(/^Line 201: app\/large has 2.0 KiB.* Nothing was written/).waitFor();
+  await dialog(page).getByText(/^Line 201: app\/large has 2.0 KiB.* the limit is 2000 bytes/).waitFor();
+  good(await button(page, "Import 201 values").isDisabled(), "too large");
+  await offer(page, lines({ name: "app/a", value: "x" }, { name: "app/huge", value: "x".repeat(200_000) }));
+  await dialog(page).getByText(/^Line 2: app\/huge has 195 KiB/).waitFor();
+  await offer(page, lines({ name: "app/a", value: "x" }, { name: `app/${"n".repeat(4096)}`, value: "x" }));
+  await dialog(page).getByText("Line 2: the name would have more than 4096 bytes").waitFor();
   equal((await cairn.usage()).values, 0, "values");
   // More than this node takes in one request.
   await offer(page, lines(...many(200, "x".repeat(1900))));
-  await dialog(page).getByText("This takes 6 transactions").waitFor();
+  await dialog(page).getByText("This takes several transactions").waitFor();
   await button(page, "Import 200 values").click();
   await toast(page).getByText("Imported 200 values.").waitFor();
   equal((await cairn.usage()).values, 200, "values");
@@ -304,9 +308,9 @@ longScenario("folders: a token sees its limit, and only the actions that it may 
   await checkAccess(page, "a limit");
   await act(page, "Import…");
   await offer(page, lines({ name: "app/b", value: "x" }));
-  await dialog(page).getByText("your token's limit for app/ has room for 200 B").waitFor();
+  await dialog(page).getByText('allows at most 2048 bytes under "app/"').waitFor();
   await offer(page, lines({ name: "app/b", value: "x" }, { name: "app/c", value: "x", lease: "secret/a" }));
-  await dialog(page).getByText("Line 2: your token may not write secret/a").waitFor();
+  await dialog(page).getByText("would be tied to a lease that your token can't write").waitFor();
   await page.keyboard.press("Escape");
   await enter(page, "flags/");
   await page.getByRole("button", { name: "Actions for this list" }).click();

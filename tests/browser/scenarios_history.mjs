@@ -217,7 +217,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await row(page, "session").waitFor();
   await cairn.set("shop/session", "2");
   await button(page, "Revert to this…").click();
-  await dialog(page).getByText("This takes 2 transactions.").waitFor();
+  await dialog(page).getByText("This takes several transactions.").waitFor();
   equal(await counts(page), "1 to change,150 to restore,1 left out", "the preview");
   await writeAll(page, "Revert 151 changes");
   await toast(page).getByText("Reverted 151 changes in 2 transactions. Left out 1.").waitFor();
@@ -254,7 +254,7 @@ longScenario("history: tokens undo and revert only what they can see and write",
     good(await button(page, "Undo…").isDisabled(), reason);
   }
   await askToUndo(page, mixed);
-  await dialog(page).getByText("Your token can't change read/b.").waitFor();
+  await dialog(page).getByText(`Your token doesn't allow writing "read/b".`).waitFor();
   await page.keyboard.press("Escape");
   await go(page, `#/values?prefix=read/&at=${read_only}`);
   await shows(page, "read/a");

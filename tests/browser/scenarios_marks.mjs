@@ -111,7 +111,7 @@ scenario("marks: the switch of a lock keeps the mark, and offers no Undo", async
   await close();
 });
 
-scenario("marks: export and import keep locks, settings and types", async (browser) => {
+scenario("marks: export and import keep settings and types, and the import leaves locks out", async (browser) => {
   const { cairn, page, close } = await begin(browser, "#/values?prefix=a/");
   await cairn.set("a/job", "host", as_lock);
   await cairn.set("a/pin", "1234", { type: "string" });
@@ -126,27 +126,40 @@ scenario("marks: export and import keep locks, settings and types", async (brows
   await cairn.deletePrefix("a/");
   await choose(page, "Actions for this list", "Import…");
   await page.getByLabel("File to import").setInputFiles({ name: "a.ndjson", mimeType: "text/plain", buffer });
-  await button(page, "Import 3 values").click();
-  await toast(page).getByText("Imported 3 values.").waitFor();
+  await dialog(page).getByText("Locks and etcd leases are left out. To import them too, use cairn import.").waitFor();
+  await button(page, "Import 2 values").click();
+  await toast(page).getByText("Imported 2 values.").waitFor();
+  equal(JSON.parse(buffer.toString().split("\n")[0]).lock, true, "the lock's mark in the export");
   const marks = [];
   for await (const { lock, type } of cairn.list("a/")) marks.push([lock ?? false, type ?? null]);
-  same(marks, [[true, null], [false, "string"], [false, null]], "the marks");
+  same(marks, [[false, "string"], [false, null]], "the marks");
   await close();
 });
 
-scenario("marks: an import compares the marks, and rejects a wrong one", async () => {
-  const { readImport, planImport } = await load("folders/import_reader.ts", "folders/import_plan.ts");
-  const read = (members) => readImport("a.ndjson", Buffer.from(JSON.stringify({ name: "a", value: "1", ...members })));
-  const action = (members, current) =>
-    planImport(read(members).entries, new Map([["a", { value: "1", ...current }]]), true, 0)[0].action;
+scenario("marks: an import compares the marks", async (browser) => {
+  const { cairn, page, close } = await begin(browser, "#/values?prefix=a/");
+  const types = "cluster: type other; file: type string";
   const cases = [
-    [{ type: "string" }, {}, "change"],
-    [{ type: "created" }, { type: "other" }, "unchanged"],
-    [{ type: "created", value_type: "string", moved_from: "b" }, { type: "other" }, "change"],
-    [{}, { lock: true }, "change"],
-    [{ lock: true }, { lock: true }, "unchanged"],
+    [{ type: "string" }, { type: "other" }, `change a/0 ${types}`],
+    [{ type: "created", value_type: "string", moved_from: "b" }, { type: "other" }, `change a/1 ${types}`],
+    [{}, as_lock, "skip a/2 is a lock"],
+    [{ lock: true }, as_lock, "skip a/3 is a lock"],
+    [{ type: "created" }, { type: "other" }, "same a/4 1"],
   ];
-  for (const [members, current, expected] of cases) equal(action(members, current), expected, JSON.stringify(members));
+  for (const [i, [, options]] of cases.entries()) await cairn.set(`a/${i}`, "1", options);
+  const lines = cases.map(([members], i) => JSON.stringify({ name: `a/${i}`, value: "1", ...members }));
+  const buffer = Buffer.from(lines.join("\n"));
+  await choose(page, "Actions for this list", "Import…");
+  await page.getByLabel("File to import").setInputFiles({ name: "a.ndjson", mimeType: "text/plain", buffer });
+  await page.getByLabel("Replace values that differ").check();
+  await button(page, "Import 2 values").waitFor();
+  same(await dialog(page).locator("summary").allTextContents(), cases.map(([, , row]) => row), "the preview");
+  await close();
+});
+
+scenario("marks: an import rejects a wrong mark", async () => {
+  const { readImport } = await load("folders/import_reader.ts");
+  const read = (members) => readImport("a.ndjson", Buffer.from(JSON.stringify({ name: "a", value: "1", ...members })));
   equal(read({ lock: "yes" }).faults[0].text, '"lock" must be true or false', "the error");
   equal(read({ type: "number" }).faults[0].text, '"type" must be "string" or "other"', "the error for a type");
 });
@@ -244,7 +257,11 @@ scenario("marks: undoing the other changes splits no move, also in several trans
   await cairn.set("old/w", "somebody else's");
   await cairn.set("new/x", "newer");
   const sent = [];
-  await routePlanWrites(page, (route) => sent.push(route.request().postDataJSON().names.sort().join()) && route.continue());
+  await routePlanWrites(page, async (route) => {
+    const response = await route.fetch();
+    sent.push((await response.json()).changes.map(({ name }) => name).sort().join());
+    await route.fulfill({ response });
+  });
   await go(page, `#/events?name=new/y&version=${index}`);
   for (const text of ["moved from old/y", "moved to new/y"]) await panel(page).getByText(text).waitFor();
   await button(page, "Undo…").click();

@@ -4,7 +4,7 @@ import { equal, good, scenario } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 let loaded;
-const modules = () => (loaded ??= load("folders/import_reader.ts", "folders/import_plan.ts", "folders/import_run.ts", "cluster/largest_folders.ts"));
+const modules = () => (loaded ??= load("folders/import_reader.ts", "folders/import_plan.ts", "cluster/largest_folders.ts"));
 
 scenario("unit: an import reads an export however it was saved", async () => {
   const { readImport } = await modules();
@@ -73,8 +73,8 @@ scenario("unit: an import names the line of every error, and knows other formats
   for (const [name, content, format] of others) equal(readImport(name, Buffer.from(content, "latin1")).format, format, content);
 });
 
-scenario("unit: an import moves names and leases, and makes nothing permanent", async () => {
-  const { batchesOf, placeEntries, planImport, sourcesOf } = await modules();
+scenario("unit: an import moves names and leases, and sends each name once", async () => {
+  const { commonFolder, omissionsOf, placeEntries, sourcesOf } = await modules();
   const entriesOf = (...all) => all.map(([name, more], i) => ({ line: i + 1, name, value: "v", ...more }));
   const file = entriesOf(["prod/db/a", { lease: "prod/db/s" }], ["prod/db/s"], ["prod/db/b", { lease: "prod/x" }], [".etcd-leases/1"]);
   same(sourcesOf(file, "prod/"), [null], "all inside");
@@ -82,16 +82,12 @@ scenario("unit: an import moves names and leases, and makes nothing permanent", 
   const placed = placeEntries(file, "stage/", "prod/").map(({ name, lease }) => `${name} ${lease ?? ""}`);
   same(placed, ["stage/db/a stage/db/s", "stage/db/s ", "stage/db/b prod/x", ".etcd-leases/1 "], "moved");
 
-  const current = (more) => ({ index: 5, value: "v", stored_bytes: 200, ...more });
-  const currents = new Map([["a/ends", current({ expire: "2030-01-01T00:00:00Z" })], ["a/same", current()], ["tied", current({ lease: "x" })]]);
-  const entries = entriesOf(
-    ["a/t", { lease: "a/lease" }], ["a/lease", { ttl: "1h" }], ["a/ends"], ["a/same"], ["a2/out"],
-    ["a/u", { lease: "gone" }], ["a/w", { lease: "tied" }], ["a/twice"], ["a/twice"], ["a/twice", { expire_ms: 1 }],
-  );
-  const plan = (replaces) => planImport(placeEntries(entries, "a/", null), currents, replaces, 1000);
-  equal(plan(false).map(({ action }) => action).join(" "), "create create keep unchanged skip skip skip create skip skip", "keeping");
-  equal(plan(true).map(({ action }) => action).join(" "), "create create change unchanged skip skip skip skip create skip", "replacing");
-  same(batchesOf(plan(true)).map((batch) => batch.map(({ entry }) => entry.name)), [["a/lease", "a/ends", "a/twice", "a/t"]], "the lease first");
+  const entries = placeEntries(entriesOf(["a/x"], ["a2/out"], ["a/twice"], ["a/twice"], ["a/twice", { expire_ms: 1 }], ["a/job", { lock: true }]), "a/", null);
+  const leftOut = (replaces) => [...omissionsOf(entries, replaces, 1000)].map(([{ line }, reason]) => `${line}: ${reason}`);
+  same(leftOut(false), ["2: outside this folder", "4: line 3 has the same name", "5: line 3 has the same name", "6: is a lock"], "keeping");
+  same(leftOut(true), ["2: outside this folder", "3: line 4 has the same name", "5: line 4 has the same name", "6: is a lock"], "replacing");
+  const groups = [["a/b/c"], ["a/b/c", "a/bc"], ["a/b/c", "a/b/"], ["a//"], ["a/b", "a"], ["/"], ["/a", "/b/c"]];
+  same(groups.map(commonFolder), ["a/b/", "a/", "a/", "a/", "", "", "/"], "common folders");
 });
 
 scenario("unit: the largest of many folders are found with few requests", async () => {

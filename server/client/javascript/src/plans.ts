@@ -56,10 +56,18 @@ export type Settings = Readonly<Record<string, Setting>> | ReadonlyMap<string, S
 /** An index, or a range such as "14-17". */
 export type Indexes = number | string;
 
+/** The dashboard also sends temporary values, and whole names with `all` and an empty prefix. */
+export interface SyncRequest extends SyncOptions {
+  action: "sync";
+  prefix: string;
+  all?: boolean | undefined;
+  values: readonly (readonly [string, Setting | ({ value: Bytes; type?: ValueType | undefined } & Expiry)])[];
+}
+
 export type PlanRequest =
   | ({ action: "undo"; indexes: readonly Indexes[] } & UndoOptions)
   | ({ action: "revert" } & RevertOptions)
-  | ({ action: "sync"; prefix: string; values: readonly (readonly [string, Setting])[] } & SyncOptions)
+  | SyncRequest
   | ({ action: "copy" | "rename"; from: string; to: string } & CopyOptions);
 
 /** Only a dry run has `value`, `expire`, `lease`, `lock`, `valueType`, `previous` and `sourceIndex`. */
@@ -104,6 +112,26 @@ export interface Plan {
   refusal?: CairnError;
 }
 
+/** One response. */
+export interface PlanPage extends Plan {
+  /** The `after` of the next request. */
+  next?: string;
+  /** These three are only for a request with `steps`. */
+  steps?: string;
+  needsSteps?: boolean;
+  readOnly?: boolean;
+}
+
+/** Where a page of a dry run, or a step, begins. */
+export interface Position {
+  plannedAt?: number | undefined;
+  to?: number | undefined;
+  after?: string | undefined;
+  /** The last name that the values of a sync cover. */
+  until?: string | undefined;
+  steps?: string | true | undefined;
+}
+
 interface WireEntry extends JsonBytes, JsonMarks {
   prev_value?: JsonBytes & Expiry & ValueMarks & { index: number };
   source_base64?: string;
@@ -116,6 +144,8 @@ interface WirePlan extends Omit<Plan, "changes" | "skipped" | "conflicts" | "ref
   skipped?: WireEntry[];
   conflicts?: WireEntry[];
   next?: string;
+  needs_steps?: boolean;
+  read_only?: boolean;
   refusal?: Problem;
 }
 
@@ -125,16 +155,17 @@ function nameMember(member: string, name: string | undefined): object {
   return name === undefined || isText(name) ? { [member]: name } : { [`${member}_base64`]: base64Of(name) };
 }
 
-function encodeSetting(setting: Setting): unknown {
+function encodeSetting(setting: SyncRequest["values"][number][1]): unknown {
   if (typeof setting === "bigint") return { value: String(setting), type: "other" };
   if (typeof setting !== "object") return setting;
-  return "value" in setting ? { ...encodeValue(setting.value), type: setting.type } : encodeValue(setting);
+  return "value" in setting ? { ...setting, value: undefined, ...encodeValue(setting.value) } : encodeValue(setting);
 }
 
-function syncMembers({ prefix, values, overwrite, prune, allowEmpty }: PlanRequest & { action: "sync" }): object {
+function syncMembers({ prefix, all, values, overwrite, prune, allowEmpty }: SyncRequest): object {
   const texts = values.filter(([name]) => isText(name)).map(([name, setting]) => [name, encodeSetting(setting)]);
   const others = values.filter(([name]) => !isText(name)).map(([name, setting]) => [base64Of(name), encodeSetting(setting)]);
-  return { prefix, values: Object.fromEntries(texts), values_base64: Object.fromEntries(others), overwrite, prune, allow_empty: allowEmpty };
+  const folder = all ? { all } : { prefix };
+  return { ...folder, values: Object.fromEntries(texts), values_base64: Object.fromEntries(others), overwrite, prune, allow_empty: allowEmpty };
 }
 
 function ownMembers(request: PlanRequest): object {
@@ -173,20 +204,22 @@ function entryOf<Entry extends PlanEntry>(wire: WireEntry): Entry {
   } as Entry;
 }
 
-/** Only a dry run can have several pages. They all show the same moment. */
-export async function* planPages(nodes: Nodes, request: PlanRequest): AsyncGenerator<Plan> {
+export async function planPage(nodes: Nodes, request: PlanRequest, position: Position = {}): Promise<PlanPage> {
   const { action, dryRun, signal, timeout } = request;
-  const body = bodyOf(request);
-  let position = {};
-  while (true) {
-    const sent = jsonRequest("POST", `/v1/${action}`, { ...body, ...position });
-    const response = await nodes.ask(sent, dryRun ? "harmless" : "keyed", { signal, timeout }, objectWith("changes"));
-    const { changes, skipped = [], conflicts = [], next, refusal, ...rest } = response as WirePlan;
-    const lists = { changes: changes.map(entryOf<PlannedChange>), skipped: skipped.map(entryOf<Skipped>), conflicts: conflicts.map(entryOf<Conflict & PlanEntry>) };
-    yield { ...rest, ...lists, ...(refusal && { refusal: errorOfProblem(refusal) }) };
-    if (next === undefined) return;
-    position = { planned_at: rest.index, ...(action === "revert" && { to: rest.to }), ...nameMember("after", next) };
-  }
+  const { plannedAt = request.plannedAt, to, after, until, steps } = position;
+  const paging = { ...(to !== undefined && { to }), ...nameMember("after", after), ...nameMember("until", until), steps };
+  const sent = jsonRequest("POST", `/v1/${action}`, { ...bodyOf({ ...request, plannedAt }), ...paging });
+  const response = await nodes.ask(sent, dryRun ? "harmless" : "keyed", { signal, timeout }, objectWith("changes"));
+  const { changes, skipped = [], conflicts = [], needs_steps, read_only, refusal, ...rest } = response as WirePlan;
+  return {
+    ...rest,
+    changes: changes.map(entryOf<PlannedChange>),
+    skipped: skipped.map(entryOf<Skipped>),
+    conflicts: conflicts.map(entryOf<Conflict & PlanEntry>),
+    ...(needs_steps && { needsSteps: true }),
+    ...(read_only && { readOnly: true }),
+    ...(refusal && { refusal: errorOfProblem(refusal) }),
+  };
 }
 
 export function joinedPlan(pages: readonly Plan[]): Plan {
@@ -199,8 +232,14 @@ export function joinedPlan(pages: readonly Plan[]): Plan {
   };
 }
 
+/** Only a dry run can have several pages. They all show the same moment. */
 export async function sendPlan(nodes: Nodes, request: PlanRequest): Promise<Plan> {
   const pages: Plan[] = [];
-  for await (const page of planPages(nodes, request)) pages.push(page);
-  return joinedPlan(pages);
+  let position: Position = {};
+  while (true) {
+    const { next, ...page } = await planPage(nodes, request, position);
+    pages.push(page);
+    if (next === undefined) return joinedPlan(pages);
+    position = { plannedAt: page.index, to: page.to, after: next };
+  }
 }

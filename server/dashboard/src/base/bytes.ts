@@ -1,4 +1,5 @@
 // The ways people look at a value: text, JSON, hexadecimal.
+import type { Bytes } from "cairn-client/values";
 
 export function toHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
@@ -80,4 +81,9 @@ export function visibleName(name: string): string {
 
 export function hasHiddenSpace(name: string): boolean {
   return visibleName(name) !== visibleLine(name);
+}
+
+export function isSameValue(one: Bytes | null, other: Bytes): boolean {
+  if (one === null || typeof one === "string" || typeof other === "string") return one === other;
+  return one.length === other.length && one.every((byte, i) => byte === other[i]);
 }

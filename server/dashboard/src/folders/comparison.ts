@@ -1,5 +1,5 @@
 // The node's plan of a copy or a rename, as one row for each target.
-import type { PlanEntry } from "cairn-client/plans";
+import type { PlanEntry, PlannedChange, PlanRequest } from "cairn-client/plans";
 import type { Bytes, Expiry } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
@@ -8,9 +8,7 @@ import { isUnlisted, readDetails } from "../connection/lease_reads";
 import { mayRead, mayReadName, type Grants } from "../connection/rights";
 import { session } from "../connection/session";
 import type { NamePair } from "../parts/last_change";
-import { storedBytes } from "./import_plan";
-import { choicesOf, readPreview, type Choice, type Preview } from "./node_plan";
-import { readCapacities, type Capacity } from "./write_checks";
+import { readPreview, type Preview } from "./plan_preview";
 
 /** The page must also be able to hold the plan that undoes it. */
 const pairs_max = 20_000;
@@ -21,6 +19,12 @@ export interface Route extends NamePair {
 
 export interface Content extends Expiry {
   value: Bytes;
+}
+
+/** The changes for one target. A rename also deletes the source. */
+export interface Choice {
+  name: string;
+  changes: PlannedChange[];
 }
 
 /** A value of the source and its counterpart in the target. At least one of them exists. */
@@ -40,7 +44,6 @@ export interface Comparison {
   route: Route;
   preview: Preview;
   pairs: Pair[];
-  capacities: Capacity[];
   at_ms: number;
 }
 
@@ -68,10 +71,20 @@ function routeRefusal({ source, target, is_folder }: Route, grants: Grants): str
   return unread === undefined ? "" : `You have no right to read ${visibleName(unread)}, so it can't be compared.`;
 }
 
+/** Returns the choice for each target's name. */
+export function choicesOf(changes: readonly PlannedChange[]): Map<string, Choice> {
+  const choices = new Map<string, Choice>();
+  for (const change of changes) {
+    const name = change.target ?? change.name;
+    choices.set(name, { name, changes: [...(choices.get(name)?.changes ?? []), change] });
+  }
+  return choices;
+}
+
 const kinds = { created: "new", updated: "changed", deleted: "extra" } as const;
 
 function pairsOf(route: Route, preview: Preview): Pair[] {
-  const choices = choicesOf(preview);
+  const choices = choicesOf(preview.changes);
   const pairOf = ({ name, source, value, expire, lease, previous }: PlanEntry, kind: Pair["kind"], reason?: string): Pair => ({
     source_name: source ?? route.source + name.slice(route.target.length),
     target_name: name,
@@ -83,7 +96,7 @@ function pairsOf(route: Route, preview: Preview): Pair[] {
   });
   const pairs = [
     ...preview.changes.filter(({ target }) => target === undefined).map((change) => pairOf(change, kinds[change.type])),
-    ...[...preview.skipped, ...preview.conflicts].map((entry) => (entry.reason === "unchanged" ? pairOf(entry, "equal") : pairOf(entry, "skipped", entry.detail))),
+    ...preview.skipped.map((entry) => (entry.reason === "unchanged" ? pairOf(entry, "equal") : pairOf(entry, "skipped", entry.detail))),
   ];
   return pairs.sort((a, b) => (a.target_name < b.target_name ? -1 : 1));
 }
@@ -95,7 +108,7 @@ export async function compare(route: Route, signal: AbortSignal): Promise<Compar
   if (refusal) throw new Error(refusal);
   // The API takes a value whose name ends with a slash for a folder.
   const names = is_folder ? undefined : [target];
-  const preview = await readPreview({ action: is_rename ? "rename" : "copy", from: source, to: target, names, overwrite: true, prune: is_folder }, signal);
+  const preview = await readPreview({ action: is_rename ? "rename" : "copy", from: source, to: target, names, overwrite: true, prune: is_folder, skipConflicts: true }, signal);
   const pairs = preview && pairsOf(route, preview);
   if (!pairs || pairs.length > pairs_max) {
     throw new Error(`The dashboard compares up to ${count(pairs_max)} names, and 32 MiB in each folder. Take the subfolders one by one, or use cairn ${is_rename ? "rename" : "copy"}.`);
@@ -103,6 +116,11 @@ export async function compare(route: Route, signal: AbortSignal): Promise<Compar
   // A response with details has the clock that values expire by.
   const expiring = pairs.flatMap((pair) => (pair.source?.expire ? pair.source_name : pair.target?.expire ? pair.target_name : [])).find((name) => !isUnlisted(name));
   if (expiring) await readDetails(expiring, { keys_only: "true" }, signal);
-  const needed_bytes = pairs.reduce((sum, pair) => sum + (pair.source ? storedBytes(pair.target_name, pair.source.value) : 0), 0);
-  return { route, preview, pairs, capacities: await readCapacities(needed_bytes, signal), at_ms: serverNow() };
+  return { route, preview, pairs, at_ms: serverNow() };
+}
+
+/** The request for these choices. The names of a whole folder could exceed a request, so it lists only those of a part. */
+export function requestFor({ preview, pairs }: Comparison, choices: readonly Choice[]): PlanRequest {
+  const is_all = choices.length === pairs.filter(({ choice }) => choice).length;
+  return is_all ? preview.request : { ...preview.request, names: choices.map(({ name }) => name) };
 }

@@ -1,23 +1,20 @@
 // Copies or renames a value or a folder: it compares first, and then writes only what is ticked.
 import { useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { visibleName } from "../base/bytes";
+import { isSameValue, visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
-import { mayBeApplied } from "../connection/leader";
 import { readPage } from "../connection/lease_reads";
-import { mayRead, mayWrite, type Grants } from "../connection/rights";
+import { mayRead } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
 import { useHiddenRowsQuestion } from "../parts/out_of_sight";
-import { NeedsSteps } from "./batch_writer";
-import { compare, folderOf, isDestructive, targetOf, type Comparison, type Pair, type Route } from "./comparison";
+import { useRead } from "../past/reading";
+import { compare, folderOf, isDestructive, requestFor, targetOf, type Comparison, type Pair, type Route } from "./comparison";
 import { CopyPreview, useListing } from "./copy_preview";
-import { isSameValue } from "./import_plan";
-import { batchesOf, footprintsOf, namesText, type Choice } from "./node_plan";
+import { forecast, NeedsSteps, Unconfirmed } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
 import { follow, Transfer } from "./transfer";
-import { shortageOf } from "./write_checks";
 
 type Subject = Omit<Route, "target">;
 
@@ -58,11 +55,6 @@ function TargetField({ subject, typed, disabled, onType }: { subject: Subject; t
   );
 }
 
-function rightsRefusal(choices: readonly Choice[], grants: Grants): string {
-  const barred = choices.flatMap(({ changes }) => changes.map(({ name }) => name)).filter((name) => !mayWrite(grants, name));
-  return barred.length > 0 ? `You have no right to change ${namesText(barred)}. You can still compare.` : "";
-}
-
 interface Selection {
   comparison?: Comparison;
   ticked: ReadonlySet<Pair>;
@@ -73,19 +65,22 @@ interface Selection {
 }
 
 function usePlan({ comparison, ticked, needs_steps = false }: Selection) {
-  const grants = useGrants();
-  return useMemo(() => {
+  const selected = useMemo(() => {
     const pairs = comparison?.pairs.filter((pair) => ticked.has(pair)) ?? [];
     const choices = pairs.flatMap(({ choice }) => choice ?? []);
-    const batches = batchesOf(choices, needs_steps);
     const deleted = pairs.filter(({ kind }) => kind === "extra").length;
     const overwritten = pairs.filter(({ kind }) => kind === "changed").length;
-    if (!comparison) return { batches, deleted, overwritten, copied: 0, refusal: "" };
-    const { route, capacities } = comparison;
-    const footprints = capacities.length > 0 ? batches.map((batch) => batch.flatMap(footprintsOf)) : [];
-    const refusal = rightsRefusal(choices, grants) || shortageOf(route.is_rename ? "This rename" : "This copy", footprints, capacities);
-    return { batches, deleted, overwritten, copied: pairs.length - deleted, refusal };
-  }, [comparison, ticked, needs_steps, grants]);
+    return { choices, deleted, overwritten, copied: pairs.length - deleted };
+  }, [comparison, ticked]);
+  const whole = comparison?.preview;
+  const request = comparison && selected.choices.length > 0 ? requestFor(comparison, selected.choices) : whole?.request;
+  // A part can pass where the whole doesn't. The reverse is rare, and the check before the write finds it.
+  const asks = Boolean(whole && request !== whole.request && !whole.is_read_only && (whole.refusal || whole.needs_steps));
+  const part = useRead(selected, async (signal) => (asks && request ? forecast(request, signal) : undefined));
+  const current = asks ? part.result : whole;
+  const problem = part.error ?? current?.refusal;
+  const refusal = problem ? `${problemText(problem)}${current?.is_read_only ? " You can still compare." : ""}` : "";
+  return { ...selected, refusal, is_checked: current !== undefined, in_steps: needs_steps || Boolean(current?.needs_steps) };
 }
 
 type Plan = ReturnType<typeof usePlan>;
@@ -101,7 +96,7 @@ function doneText({ source, target, is_rename, is_folder }: Route, { written, un
   const parts = [
     copied > 0 && `${is_rename ? "Renamed" : "Copied"} ${is_folder ? `${counted(copied, "value")} from ` : ""}${visibleName(source)} to ${visibleName(target)}.`,
     deleted > 0 && `Deleted ${counted(deleted, "value")} in ${visibleName(target)}.`,
-    unconfirmed.length > 0 && `The change of ${counted(unconfirmed.length, "value")} is unconfirmed.`,
+    unconfirmed && (unconfirmed.is_step ? "One step is unconfirmed." : `The change of ${counted(unconfirmed.choices.length, "value")} is unconfirmed.`),
   ];
   return parts.filter(Boolean).join(" ");
 }
@@ -110,10 +105,11 @@ const stayingCount = ({ pairs }: Comparison, { copied }: Plan) => pairs.filter((
 
 function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan: Plan; obstacle: string }) {
   const { pairs, route } = comparison;
-  const transactions = plan.batches.length;
-  const staying = route.is_rename && transactions > 0 ? stayingCount(comparison, plan) : 0;
+  const writes = plan.choices.length > 0;
+  const staying = route.is_rename && writes ? stayingCount(comparison, plan) : 0;
   const kept = pairs.filter(({ kind }) => kind === "changed").length - plan.overwritten;
-  const hindrance = transactions > 0 && (obstacle || plan.refusal);
+  const hindrance = writes && (obstacle || plan.refusal);
+  const is_ready = writes && !hindrance && plan.is_checked;
   return (
     <>
       {pairs.some(({ kind }) => kind === "skipped") && (
@@ -122,13 +118,13 @@ function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan:
       {kept > 0 && <p class="note">{counted(kept, "changed value")} will stay as {kept === 1 ? "it is" : "they are"}. Tick what to overwrite.</p>}
       {staying > 0 && <p class="note">{counted(staying, "value")} will stay in {visibleName(route.source)}.</p>}
       {hindrance && <p class="warn">{hindrance}</p>}
-      {transactions === 0 && <p class="note">{!route.is_rename && pairs.every(({ kind }) => kind === "equal") ? "There is no difference." : "Nothing is ticked."}</p>}
-      {!hindrance && transactions === 1 && (
+      {!writes && <p class="note">{!route.is_rename && pairs.every(({ kind }) => kind === "equal") ? "There is no difference." : "Nothing is ticked."}</p>}
+      {is_ready && !plan.in_steps && (
         <p class="note">This is one transaction{route.is_rename && ", which also deletes the old names"}. You can undo it. If one of these values changes first, nothing is written.</p>
       )}
-      {!hindrance && transactions > 1 && (
+      {is_ready && plan.in_steps && (
         <p class="warn">
-          This takes {count(transactions)} transactions, so other clients can see a part of it. If it stops halfway, no value is lost: compare again to
+          This takes several transactions, so other clients can see a part of it. If it stops halfway, no value is lost: compare again to
           finish, or undo it.
         </p>
       )}
@@ -195,26 +191,25 @@ function useTransfer(subject: Subject, onClose: () => void) {
   };
   const write = (comparison: Comparison, comment: string | undefined) => task.start(async (stop, show) => {
     setState({ ...state, is_used: true });
-    const [{ transfer }, { route, preview }] = [kept.current, comparison];
+    const [{ transfer }, { route }, { choices, in_steps }] = [kept.current, comparison, plan];
     const [known, total] = [transfer.written.length, plan.copied + plan.deleted];
     const finish = () => {
       onClose();
       conclude(comparison, plan, transfer);
     };
     kept.current.ending = { size: known + total, finish };
-    if (plan.batches.length > 1) show(0, total);
-    await transfer.write(preview, plan.batches, comment, stop, (done) => plan.batches.length > 1 && show(done, total)).catch((error: unknown) => {
+    if (in_steps) show(0, total);
+    await transfer.write(comparison, choices, { in_steps, comment, stop }, (done) => in_steps && show(done, total)).catch((error: unknown) => {
       if (error instanceof NeedsSteps) {
         setState({ ...state, needs_steps: true });
         throw error;
       }
-      const [done, is_unsure] = [transfer.written.length - known, mayBeApplied(error) && transfer.unconfirmed.length > 0];
+      const [done, is_unsure] = [transfer.written.length - known, error instanceof Unconfirmed];
       if (done === 0 && !is_unsure) throw new Error(`${problemText(error)} Nothing was written.`);
       transfer.tell(doneText(route, transfer));
       const progress = done > 0 ? `${is_unsure ? "At least " : ""}${count(done)} of ${counted(total, "value")} are done. ` : "";
       throw new Error(`${problemText(error)} ${progress}No value is lost. Compare again to finish, or close this and undo it.`);
     });
-    transfer.unconfirmed = [];
     finish();
   });
   return { ...state, task, plan, read, tick, write };
@@ -252,7 +247,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
         </p>
         {comparison && <CopyPreview comparison={comparison} listing={listing} ticked={ticked} disabled={Boolean(is_used)} onTick={tick} />}
         <div aria-live="polite">{comparison && !is_used && <Outlook comparison={comparison} plan={plan} obstacle={obstacle} />}</div>
-        {comparison && plan.batches.length > 0 && <CommentField {...field} disabled={is_writing} />}
+        {comparison && plan.choices.length > 0 && <CommentField {...field} disabled={is_writing} />}
       </div>
       <TaskStatus task={task} verb={is_rename ? "Renamed" : "Copied"} />
       <footer class="dialog-foot">
@@ -262,7 +257,7 @@ function TransferDialog({ onClose, ...subject }: Subject & { onClose(): void }) 
           </button>
         )}
         {comparison && !has_failed && (
-          <button key="write" type="button" class={plan.deleted + plan.overwritten > 0 ? "danger" : "primary"} disabled={task.is_busy || plan.batches.length === 0 || Boolean(obstacle || plan.refusal) || !is_valid} onClick={start}>
+          <button key="write" type="button" class={plan.deleted + plan.overwritten > 0 ? "danger" : "primary"} disabled={task.is_busy || plan.choices.length === 0 || !plan.is_checked || Boolean(obstacle || plan.refusal) || !is_valid} onClick={start}>
             {is_writing ? "Working…" : actionText(subject, plan)}
           </button>
         )}

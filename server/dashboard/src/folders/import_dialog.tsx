@@ -1,61 +1,53 @@
 // Imports a file into a folder: it compares first, and then writes only what the preview showed.
-import { useEffect, useMemo, useState } from "preact/hooks";
-import { CairnError } from "cairn-client/error";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
-import { serverNow } from "../connection/clock";
-import { cairn } from "../connection/connection";
-import { session } from "../connection/session";
 import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
 import { useHiddenRowsQuestion, usePaging } from "../parts/out_of_sight";
-import { BatchWriter, NeedsSteps } from "./batch_writer";
 import { Faults, FileField, OtherFormat, readChosen, type ChosenFile } from "./import_file";
-import { becomesPermanent, footprintOfItem, nameFaults, placeEntries, planImport, sourcesOf, storedBytes } from "./import_plan";
-import type { CurrentValue, Item, PlacedEntry, Source } from "./import_plan";
+import { becomesPermanent, compareImport, syncOf, type Comparison } from "./import_comparison";
+import { needsCommand, placeEntries, sourcesOf, type Source } from "./import_plan";
 import { hiddenItems, ImportPreview, type Filter } from "./import_preview";
-import { batchesOf, checkSizes, putItems, readCurrents } from "./import_run";
 import type { Fault } from "./import_text";
-import { readCapacities, shortageOf, type Capacity } from "./write_checks";
+import { applyPlan, NeedsSteps, Unconfirmed, type ApplyOptions } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type Task, type FolderDialogProps } from "./task";
 import { tell } from "../parts/toast";
 
 type ReportProgress = (done: number, total: number) => void;
 
-interface Comparison {
-  entries: PlacedEntry[];
-  currents: ReadonlyMap<string, CurrentValue>;
-  capacities: Capacity[];
-  at_ms: number;
-}
+type WriteOptions = Omit<ApplyOptions, "onWrite"> & { replaces: boolean; show: ReportProgress };
 
-async function write(batches: Item[][], comment: string | undefined, stop: AbortSignal, show: ReportProgress): Promise<void> {
-  const total = batches.flat().length;
-  const expired = new Set<string>();
-  const writer = new BatchWriter<Item>({
-    send: (items) => putItems(items, expired, comment),
-    stop,
-    onProgress: (written) => show(written + expired.size, total),
-  });
-  if (batches.length > 1) show(0, total);
+/** Sends only the entries that it writes, so that changes of the other values don't stop it. */
+async function write({ written: entries, plan }: Comparison, { replaces, show, ...options }: WriteOptions): Promise<void> {
+  const total = entries.length;
+  const indexes: number[] = [];
+  let written = 0;
+  const onWrite: ApplyOptions["onWrite"] = (changes, index) => {
+    written += changes.length;
+    indexes.push(index);
+    if (options.in_steps) show(written, total);
+  };
+  if (options.in_steps) show(0, total);
   try {
-    checkSizes(batches.flat());
-    await writer.write(batches);
+    const request = { ...syncOf(entries, replaces), plannedAt: plan?.request.plannedAt };
+    await applyPlan(request, new Set(entries.map(({ name }) => name)), { ...options, onWrite });
   } catch (error) {
     if (error instanceof NeedsSteps) throw error;
-    const sure = error instanceof CairnError && error.outcome === "unknown" ? "At least " : "";
-    const done = writer.written > 0 ? `${sure}${count(writer.written)} of ${counted(total, "value")} were written.` : sure ? "" : "Nothing was written.";
+    const sure = error instanceof Unconfirmed ? "At least " : "";
+    const done = written > 0 ? `${sure}${count(written)} of ${counted(total, "value")} were written.` : sure ? "" : "Nothing was written.";
     throw new Error(`${problemText(error)} ${done}`, { cause: error });
   }
-  const { size } = expired;
-  tell(`Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`, writer.indexes);
+  const expired = total - written;
+  tell(`Imported ${counted(written, "value")}.${expired > 0 ? ` Skipped ${count(expired)} that expired after the preview.` : ""}`, indexes);
 }
 
 interface Progress {
   file?: ChosenFile;
   sources?: Source[];
   source?: Source;
+  replaces?: boolean;
   faults?: Fault[];
   comparison?: Comparison;
   /** The comparison was used for writing, and is no longer true. */
@@ -67,31 +59,34 @@ interface Progress {
 /** The steps from a file to its comparison with the cluster. */
 function useComparison(prefix: string, task: Task, obstacle: string) {
   const [state, setState] = useState<Progress>({});
-  const compareIn = async (file: ChosenFile, wanted: Source | undefined, stop: AbortSignal, show: ReportProgress) => {
+  const compareIn = async (file: ChosenFile, wanted: Source | undefined, replaces: boolean, stop: AbortSignal, show: ReportProgress) => {
     const sources = sourcesOf(file.entries, prefix);
     const source = wanted === undefined ? (sources[0] ?? null) : wanted;
-    const entries = placeEntries(file.entries, prefix, source);
-    const faults = [...file.faults, ...nameFaults(entries, session.get().session?.grants ?? null)];
+    const choices = { file, sources, source, replaces };
     stop.throwIfAborted();
-    setState({ file, sources, source, faults });
-    if (faults.length > 0 || entries.length === 0) return "";
+    setState({ ...choices, faults: file.faults });
+    if (file.entries.length === 0) return;
     if (obstacle) throw new Error(`${obstacle} The file can't be compared now.`);
-    const currents = await readCurrents(cairn, entries, stop, show);
-    const capacities = await readCapacities(entries.reduce((sum, { name, value, lease }) => sum + storedBytes(name, value, lease), 0), stop);
+    const comparison = await compareImport(placeEntries(file.entries, prefix, source), replaces, stop, show);
     stop.throwIfAborted();
-    setState({ file, sources, source, comparison: { entries, currents, capacities, at_ms: serverNow() } });
-    return "";
+    setState(comparison.faults.length > 0 ? { ...choices, faults: comparison.faults } : { ...choices, comparison });
   };
+  const { file, comparison, replaces = false } = state;
+  const in_steps = Boolean(state.needs_steps || comparison?.plan?.needs_steps);
   return {
     ...state,
-    choose: (file: File) => {
+    replaces,
+    in_steps,
+    // The consent to replace values was for the earlier file.
+    choose: (chosen: File) => {
       setState({});
-      void task.start(async (stop, show) => compareIn(await readChosen(file), undefined, stop, show));
+      void task.start(async (stop, show) => compareIn(await readChosen(chosen), undefined, false, stop, show));
     },
-    compare: (source = state.source) => void task.start((stop, show) => compareIn(state.file as ChosenFile, source, stop, show)),
-    write: (work: (stop: AbortSignal, show: ReportProgress) => Promise<void>) => {
+    compare: (source = state.source, is_replacing = replaces) => file && void task.start((stop, show) => compareIn(file, source, is_replacing, stop, show)),
+    write: (comment: string | undefined, onDone: () => void) => {
+      if (!comparison) return;
       setState({ ...state, is_used: true });
-      void task.start((stop, show) => work(stop, show).catch((error: unknown) => {
+      void task.start((stop, show) => write(comparison, { replaces, in_steps, comment, stop, show }).then(onDone, (error: unknown) => {
         if (error instanceof NeedsSteps) setState({ ...state, needs_steps: true });
         throw error;
       }));
@@ -127,27 +122,25 @@ function SourceField({ prefix, sources, source, disabled, onChoose }: SourceProp
   );
 }
 
-function Outlook({ transactions, hindrance }: { transactions: number; hindrance: string }) {
-  if (transactions === 0) return <p class="note">There is nothing to write.</p>;
+function Outlook({ total, in_steps, hindrance }: { total: number; in_steps: boolean; hindrance: string }) {
+  if (total === 0) return <p class="note">There is nothing to write.</p>;
   if (hindrance) return <p class="warn">{hindrance}</p>;
-  if (transactions === 1) return <p class="note">This is one transaction. If one of its values has changed meanwhile, nothing is written.</p>;
+  if (!in_steps) return <p class="note">This is one transaction. If one of its values has changed meanwhile, nothing is written.</p>;
   return (
     <p class="warn">
-      This takes {count(transactions)} transactions, so other clients can see a part of it. It stops at a value that has changed meanwhile, and
+      This takes several transactions, so other clients can see a part of it. It stops at a value that has changed meanwhile, and
       what was written until then stays.
     </p>
   );
 }
 
-function usePlan(comparison: Comparison | undefined, replaces: boolean, needs_steps: boolean) {
+function useFacts(comparison: Comparison | undefined) {
   return useMemo(() => {
-    const items = comparison ? planImport(comparison.entries, comparison.currents, replaces, comparison.at_ms) : [];
-    const batches = batchesOf(items, needs_steps);
-    const footprints = batches.map((batch) => batch.map((item) => footprintOfItem(item, comparison?.at_ms)));
+    const items = comparison?.items ?? [];
     const differs = items.some(({ action }) => action === "change" || action === "keep");
-    const lasting = items.filter(becomesPermanent).length;
-    return { items, batches, differs, lasting, total: batches.flat().length, shortage: shortageOf("This import", footprints, comparison?.capacities ?? []) };
-  }, [comparison, replaces, needs_steps]);
+    const has_locks = items.some(({ entry }) => !entry.is_outside && needsCommand(entry));
+    return { items, differs, has_locks, lasting: items.filter(becomesPermanent).length, total: comparison?.written.length ?? 0 };
+  }, [comparison]);
 }
 
 /** Anywhere on the page: the browser would leave it for a file that misses the dialog. */
@@ -167,42 +160,40 @@ function useDrop(onFile: (file: File) => void): void {
 export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const task = useTask();
   const obstacle = useObstacle();
-  const { file, sources = [], source = null, faults = [], comparison, is_used, needs_steps = false, choose, compare, write: run } = useComparison(prefix, task, obstacle);
-  const [replaces, setReplaces] = useState(false);
-  const { items, batches, differs, lasting, total, shortage } = usePlan(comparison, replaces, needs_steps);
+  const { file, sources = [], source = null, faults = [], comparison, is_used, needs_steps, replaces, in_steps, choose, compare, write: run } = useComparison(prefix, task, obstacle);
+  const { items, differs, has_locks, lasting, total } = useFacts(comparison);
+  // The checkbox must keep the focus while the comparison that it has started runs.
+  const had_differences = useRef(false);
+  if (comparison || !file) had_differences.current = differs;
   const { comment, is_valid, field } = useComment();
   const [chosen, setChosen] = useState<Filter>(null);
   const paging = usePaging();
   // Not drawn again for each step of the progress.
   const preview = useMemo(() => comparison && <ImportPreview {...{ items, chosen, setChosen, paging }} now_ms={comparison.at_ms} />, [items, chosen, paging.shown_max]);
-  const hindrance = obstacle || shortage;
+  const hindrance = obstacle || (comparison?.refusal ?? "");
   const is_writing = Boolean(is_used && task.is_busy);
   const has_failed = task.result?.is_bad === true && file !== undefined && (is_used || !needs_steps);
-  const close = is_writing && batches.length > 1 ? task.stop : onClose;
-  // The consent to replace values was for the earlier file.
-  const chooseFile = (next: File) => {
-    setReplaces(false);
-    choose(next);
-  };
-  useDrop((dropped) => !is_writing && chooseFile(dropped));
+  const close = is_writing && in_steps ? task.stop : onClose;
+  useDrop((dropped) => !is_writing && choose(dropped));
   const action = total === 0 ? "Import" : `Import ${counted(total, "value")}`;
-  const { start, question } = useHiddenRowsQuestion(() => hiddenItems(items, chosen, paging), action, () => run((stop, show) => write(batches, comment, stop, show).then(onClose)));
+  const { start, question } = useHiddenRowsQuestion(() => hiddenItems(items, chosen, paging), action, () => run(comment, onClose));
   return (
-    <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0} onClose={close}>
+    <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0 || had_differences.current} onClose={close}>
       <div class="dialog-body import">
-        <FileField name={file?.name} disabled={is_writing} onFile={chooseFile} />
+        <FileField name={file?.name} disabled={is_writing} onFile={choose} />
         {file && <OtherFormat file={file} prefix={prefix} />}
         {sources.length > 1 && <SourceField {...{ prefix, sources, source }} disabled={is_writing} onChoose={compare} />}
         {faults.length > 0 && <Faults faults={faults} />}
         {file?.format === "cairn" && file.entries.length + faults.length === 0 && <p>This file has no values.</p>}
         {preview}
-        {differs && (
+        {had_differences.current && (
           <label class="check">
-            <input type="checkbox" checked={replaces} disabled={is_used} onChange={() => setReplaces(!replaces)} /> Replace values that differ
+            <input type="checkbox" checked={replaces} disabled={is_used} onChange={() => compare(source, !replaces)} /> Replace values that differ
           </label>
         )}
+        {has_locks && <p class="note">Locks and etcd leases are left out. To import them too, use <code>cairn import</code>.</p>}
         {lasting > 0 && !is_used && <p class="warn">This makes {counted(lasting, "value")} permanent: the file has no expiry or lease for {lasting === 1 ? "it" : "them"}.</p>}
-        {comparison && !is_used && <Outlook transactions={batches.length} hindrance={hindrance} />}
+        {comparison && !is_used && <Outlook {...{ total, in_steps, hindrance }} />}
         {total > 0 && <CommentField {...field} disabled={is_writing} />}
       </div>
       <TaskStatus task={task} verb={is_used ? "Wrote" : "Compared"} />

@@ -1,11 +1,11 @@
 // The values of a file, each with what an import would do with it.
 import { useMemo, useState } from "preact/hooks";
-import type { Expiry, ValueMarks } from "cairn-client/values";
-import { visibleName } from "../base/bytes";
+import type { Expiry } from "cairn-client/values";
+import { isSameValue, visibleName } from "../base/bytes";
 import { count, span } from "../base/format";
 import { maskedPreviewOf, previewOf } from "../base/preview";
 import { Difference } from "../editor/difference";
-import { hasSameEnding, hasSameMarks, isSameValue, type Item } from "./import_plan";
+import type { Item } from "./import_comparison";
 import { isSecret, mayHavePassword } from "../base/secrets";
 import type { HiddenRow, Paging } from "../parts/out_of_sight";
 import { Mask } from "../parts/secret_text";
@@ -22,19 +22,21 @@ const actions: Record<Item["action"], { label: string; summary: string; badge: s
 };
 const order = Object.keys(actions) as Item["action"][];
 
-function endingText({ lease, lock }: Expiry & ValueMarks, left: string | undefined): string {
-  const parts = [...(lock ? ["lock"] : []), ...(left ? [`expires in ${left}`] : []), ...(lease ? [`tied to ${visibleName(lease)}`] : [])];
+function endingText({ lease }: Expiry, left: string | undefined): string {
+  const parts = [...(left ? [`expires in ${left}`] : []), ...(lease ? [`tied to ${visibleName(lease)}`] : [])];
   return parts.join(", ") || "permanent";
 }
 
 /** Why it is skipped, or how it ends. */
-function remarkOf({ entry, current, reason }: Item, now_ms: number): string {
+function remarkOf({ entry, current, action, reason }: Item, now_ms: number): string {
   if (reason) return reason;
   const after = endingText(entry, entry.expire_ms === undefined ? entry.ttl : span(entry.expire_ms - now_ms));
-  const ends_alike = !current || (hasSameEnding(entry, current) && hasSameMarks({ lock: entry.lock }, current));
-  if (current && ends_alike && !hasSameMarks(entry, current)) return `cluster: type ${current.type ?? "unknown"}; file: type ${entry.type}`;
-  if (ends_alike) return after === "permanent" ? "" : after;
-  return `cluster: ${endingText(current, current.expire && span(Date.parse(current.expire) - now_ms))}; file: ${after}`;
+  if (current && action !== "unchanged") {
+    const before = endingText(current, current.expire && span(Date.parse(current.expire) - now_ms));
+    if (before !== after) return `cluster: ${before}; file: ${after}`;
+    if (entry.type && entry.type !== current.type) return `cluster: type ${current.type ?? "unknown"}; file: type ${entry.type}`;
+  }
+  return after === "permanent" ? "" : after;
 }
 
 function Content({ entry, current, action }: Item) {

@@ -1,13 +1,12 @@
 // What one dialog for a copy or a rename has written, also in several attempts.
+import type { PastChange } from "cairn-client/changes";
+import { isSameValue } from "../base/bytes";
 import { filterBy, openValue, place } from "../base/place";
 import { cairn } from "../connection/connection";
-import { mayBeApplied } from "../connection/leader";
 import type { NamePair } from "../parts/last_change";
 import { tell } from "../parts/toast";
-import { BatchWriter } from "./batch_writer";
-import { folderOf } from "./comparison";
-import { isSameValue } from "./import_plan";
-import { applyChoices, checkUnchanged, type Choice, type Preview } from "./node_plan";
+import { choicesOf, folderOf, requestFor, type Choice, type Comparison } from "./comparison";
+import { applyPlan, Unconfirmed, type ApplyOptions } from "./node_plan";
 
 /** Shows the new name in place of the old one. */
 export function follow({ source, target, is_folder }: NamePair): void {
@@ -19,44 +18,66 @@ export function follow({ source, target, is_folder }: NamePair): void {
   openValue(target + name.slice(source.length));
 }
 
-/** Returns the index of the write after `since` that has made exactly the changes of these choices. */
-async function findWrite(choices: readonly Choice[], since: number, signal: AbortSignal): Promise<number | undefined> {
+/** A write that got no response. */
+interface Lost {
+  /** It has all of these, or as a step some of them. */
+  choices: readonly Choice[];
+  is_step: boolean;
+  target: string;
+  /** An index before the write. */
+  since: number;
+}
+
+/** Looks in the history for a write that has made these changes, and no others. */
+async function findWrite({ choices, is_step, target, since }: Lost, signal: AbortSignal) {
   const planned = new Map(choices.flatMap(({ changes }) => changes).map((change) => [change.name, change]));
-  const [first] = planned.keys();
-  let index: number | undefined;
-  // Any earlier change of that name would have made the write fail.
-  for await (const change of cairn.changes({ prefix: first, since, signal })) if (change.name === first) index = change.index;
-  if (index === undefined) return undefined;
-  let found = 0;
-  for await (const { name, type, value, expired } of cairn.changes({ since: index - 1, until: index, signal })) {
-    if (expired) continue;
+  const isPlanned = ({ name, type, value }: PastChange) => {
     const wanted = planned.get(name);
-    if (wanted?.type !== type || (wanted.value !== undefined && !isSameValue(value, wanted.value))) return undefined;
-    found += 1;
+    return wanted?.type === type && (wanted.value === undefined || isSameValue(value, wanted.value));
+  };
+  const targets = new Set(choices.map(({ name }) => name));
+  // A rename also writes a target that is equal.
+  const isRewritten = ({ name }: PastChange) => !planned.has(name) && targets.has(name);
+  let index: number | undefined;
+  // The oldest one counts: any earlier change of its names would have made the write fail.
+  for await (const change of cairn.changes({ prefix: target, since, signal })) {
+    if (!change.expired && (isPlanned(change) || isRewritten(change))) index = change.index;
   }
-  return found === planned.size ? index : undefined;
+  if (index === undefined) return undefined;
+  const found = new Set<string>();
+  for await (const change of cairn.changes({ since: index - 1, until: index, signal })) {
+    if (change.expired || isRewritten(change)) continue;
+    if (!isPlanned(change)) return undefined;
+    found.add(change.name);
+  }
+  const written = choices.filter(({ changes }) => changes.every(({ name }) => found.has(name)));
+  return written.length >= (is_step ? 1 : choices.length) ? { index, written } : undefined;
 }
 
 export class Transfer {
   readonly written: Choice[] = [];
-  /** The choices of a transaction that got no response. */
-  unconfirmed: Choice[] = [];
-  private unconfirmed_since = 0;
+  unconfirmed: Lost | undefined;
   private readonly indexes: number[] = [];
 
-  async write(preview: Preview, batches: Choice[][], comment: string | undefined, stop: AbortSignal, onProgress: (written: number) => void): Promise<void> {
-    const send = async (choices: Choice[]) => {
-      try {
-        const outcome = await applyChoices(preview, choices, comment);
-        if (outcome.index !== undefined) this.confirm(outcome.written, outcome.index);
-        return outcome;
-      } catch (error) {
-        if (mayBeApplied(error)) [this.unconfirmed, this.unconfirmed_since] = [choices, preview.index ?? 0];
-        throw error;
-      }
+  /** `onProgress` gets the number of these choices that are written. */
+  async write(comparison: Comparison, choices: readonly Choice[], options: Omit<ApplyOptions, "onWrite">, onProgress: (done: number) => void): Promise<void> {
+    const left = new Map(choices.map((choice) => [choice.name, choice]));
+    let since = comparison.preview.index ?? 0;
+    const onWrite: ApplyOptions["onWrite"] = (changes, index) => {
+      const written = [...choicesOf(changes).values()];
+      for (const { name } of written) left.delete(name);
+      since = index;
+      this.confirm(written, index);
+      onProgress(choices.length - left.size);
     };
-    await checkUnchanged(preview, batches.flat(), stop);
-    await new BatchWriter({ send, stop, onProgress }).write(batches);
+    const seen = new Set(choices.flatMap(({ changes }) => changes.map(({ name }) => name)));
+    try {
+      await applyPlan(requestFor(comparison, choices), seen, { ...options, onWrite });
+    } catch (error) {
+      if (error instanceof Unconfirmed) this.unconfirmed = { choices: [...left.values()], is_step: options.in_steps, target: comparison.route.target, since };
+      throw error;
+    }
+    this.unconfirmed = undefined;
   }
 
   private confirm(choices: readonly Choice[], index: number): void {
@@ -64,20 +85,20 @@ export class Transfer {
     this.indexes.push(index);
     // An earlier attempt at one of these names can no longer pass its conditions.
     const names = new Set(choices.map(({ name }) => name));
-    if (this.unconfirmed.some(({ name }) => names.has(name))) this.unconfirmed = [];
+    if (this.unconfirmed?.choices.some(({ name }) => names.has(name))) this.unconfirmed = undefined;
   }
 
   /** Looks whether the transaction without a response was applied. If not, it stays unconfirmed, since it may still arrive. */
   async settle(signal: AbortSignal): Promise<readonly number[]> {
-    const choices = this.unconfirmed;
-    const index = choices.length > 0 ? await findWrite(choices, this.unconfirmed_since, signal) : undefined;
-    if (index !== undefined && this.unconfirmed === choices) this.confirm(choices, index);
+    const lost = this.unconfirmed;
+    const found = lost && (await findWrite(lost, signal));
+    if (found && this.unconfirmed === lost) this.confirm(found.written, found.index);
     return [...this.indexes];
   }
 
   /** Says `text`, and offers the undo. */
   tell(text: string, way_back?: NamePair): void {
-    const settle = this.unconfirmed.length > 0 ? (signal: AbortSignal) => this.settle(signal) : undefined;
+    const settle = this.unconfirmed ? (signal: AbortSignal) => this.settle(signal) : undefined;
     tell(text, [...this.indexes], { way_back, settle });
   }
 }

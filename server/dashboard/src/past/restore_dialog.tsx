@@ -6,9 +6,8 @@ import type { Plan, PlanEntry, PlannedChange } from "cairn-client/plans";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
-import { mayBeApplied } from "../connection/leader";
-import { BatchWriter, NeedsSteps } from "../folders/batch_writer";
-import { applyChoices, batchesOf, changesOf, checkUnchanged, namesText, type Choice, type Preview } from "../folders/node_plan";
+import { applyPlan, namesText, NeedsSteps, Unconfirmed, type ApplyOptions } from "../folders/node_plan";
+import type { Preview } from "../folders/plan_preview";
 import { commandLine, commentOption, TaskStatus, useObstacle, useTask } from "../folders/task";
 import { follow } from "../folders/transfer";
 import { CommentField, useComment } from "../parts/comment";
@@ -124,26 +123,27 @@ function emptyText(preview: Preview): string {
 
 interface OutlookProps {
   restore: Restore;
-  transactions: number;
+  in_steps: boolean;
   command: string;
   listing: Listing;
 }
 
-function Outlook({ restore: { preview, refusal, needs_command }, transactions, command, listing }: OutlookProps) {
+function Outlook({ restore: { preview, refusal, needs_command }, in_steps, command, listing }: OutlookProps) {
+  const total = preview?.changes.length ?? 0;
   return (
     <>
       {refusal && <p class="warn" role="status">{refusal}</p>}
       {needs_command && <pre class="restore-command">{command}</pre>}
       {preview && preview.conflicts.length > 0 && <p class="warn" role="status">{conflictText(preview)}</p>}
-      {preview && preview.conflicts.length + transactions === 0 && <p role="status">{emptyText(preview)}</p>}
+      {preview && preview.conflicts.length + total === 0 && <p role="status">{emptyText(preview)}</p>}
       {preview && <Rows {...listing} />}
       {preview && leftOut(preview).length > 0 && <p class="note">{leftOutText(preview)}</p>}
-      {preview && !refusal && transactions === 1 && (
+      {!refusal && total > 0 && !in_steps && (
         <p class="note">This is one transaction, which you can undo. If one of these values changes first, nothing is written.</p>
       )}
-      {!refusal && transactions > 1 && (
+      {!refusal && in_steps && (
         <p class="warn">
-          This takes {count(transactions)} transactions. Other clients can see a part of it meanwhile. It stops if one of these values changes.
+          This takes several transactions. Other clients can see a part of it meanwhile. It stops if one of these values changes.
         </p>
       )}
     </>
@@ -156,28 +156,25 @@ function doneText(preview: Preview, written: number, indexes: readonly number[])
   return `${preview.request.action === "undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
 }
 
-async function write(preview: Preview, batches: Choice[][], comment: string | undefined, stop: AbortSignal, show: (done: number, total: number) => void): Promise<void> {
-  const total = changesOf(batches.flat()).length;
-  // The writer counts a move once, but the dialog lists both halves.
+async function write(preview: Preview, options: Omit<ApplyOptions, "onWrite">, show: (done: number, total: number) => void): Promise<void> {
+  const total = preview.changes.length;
+  const indexes: number[] = [];
   let written = 0;
-  const send = async (choices: Choice[]) => {
-    const sent = await applyChoices(preview, choices, comment);
-    written += changesOf(sent.written).length;
-    return sent;
+  const onWrite: ApplyOptions["onWrite"] = (changes, index) => {
+    written += changes.length;
+    indexes.push(index);
+    if (options.in_steps) show(written, total);
   };
-  const onProgress = () => batches.length > 1 && show(written, total);
-  const writer = new BatchWriter<Choice>({ send, stop, onProgress });
-  onProgress();
+  if (options.in_steps) show(0, total);
   try {
-    await checkUnchanged(preview, batches.flat(), stop);
-    await writer.write(batches);
+    await applyPlan(preview.request, preview.names, { ...options, onWrite });
   } catch (error) {
     if (error instanceof NeedsSteps) throw error;
-    const none = mayBeApplied(error) ? "" : " Nothing was written.";
+    const none = error instanceof Unconfirmed ? "" : " Nothing was written.";
     const state = written > 0 ? ` Changed ${count(written)} of ${counted(total, "value")}. To finish, compare again.` : none;
     throw new Error(problemText(error) + state, { cause: error });
   }
-  tell(doneText(preview, written, writer.indexes), writer.indexes);
+  tell(doneText(preview, written, indexes), indexes);
 }
 
 interface Props {
@@ -198,24 +195,24 @@ function useRestore({ command, read: readPlan, onDone, onClose }: Props, comment
   const task = useTask();
   const [attempt, setAttempt] = useState<{ restore: Restore; is_used: boolean; needs_steps: boolean }>();
   const { is_used = false, needs_steps = false } = attempt && attempt.restore === restore ? attempt : {};
-  const batches = useMemo(() => batchesOf(restore?.choices ?? [], needs_steps), [restore, needs_steps]);
+  const in_steps = needs_steps || Boolean(restore?.preview?.needs_steps);
   const start = () => void task.start(async (stop, show) => {
     if (!restore?.preview) return;
     setAttempt({ restore, is_used: true, needs_steps });
-    await write(restore.preview, batches, comment, stop, show).catch((error: unknown) => {
+    await write(restore.preview, { in_steps, comment, stop }, show).catch((error: unknown) => {
       if (error instanceof NeedsSteps) setAttempt({ restore, is_used: false, needs_steps: true });
       throw error;
     });
     onClose();
     onDone?.();
   });
-  return { read, batches, start, is_used, is_first: !attempt, task: { ...task, result: is_used || needs_steps ? task.result : null } };
+  return { read, in_steps, start, is_used, is_first: !attempt, task: { ...task, result: is_used || needs_steps ? task.result : null } };
 }
 
 function RestoreDialog(props: Props) {
   const { title, verb, onClose, children } = props;
   const { comment, is_valid, field } = useComment();
-  const { read, batches, start, is_used, is_first, task } = useRestore(props, comment);
+  const { read, in_steps, start, is_used, is_first, task } = useRestore(props, comment);
   const restore = read.result;
   const obstacle = useObstacle();
   const total = restore?.preview?.changes.length ?? 0;
@@ -225,7 +222,7 @@ function RestoreDialog(props: Props) {
   const command = props.command(`${has_conflicts ? " --skip-conflicts" : ""}${commentOption(comment)}`);
   useEffect(() => {
     const is_complete = restore?.preview && !has_conflicts && leftOut(restore.preview).length === 0;
-    if (restore?.is_confirmed && is_possible && is_complete && is_first && !obstacle && batches.length === 1) start();
+    if (restore?.is_confirmed && is_possible && is_complete && is_first && !obstacle && !in_steps) start();
   }, [restore]);
   const listing = useListing(restore?.preview ?? undefined);
   const action = is_possible ? `${verb} ${counted(total, has_conflicts ? "other change" : "change")}` : verb;
@@ -237,7 +234,7 @@ function RestoreDialog(props: Props) {
         <p>{children}</p>
         {read.error !== undefined && <ReadFailure {...read} />}
         {read.error === undefined && !restore && <p class="note" role="status">Comparing…</p>}
-        {restore && <Outlook restore={restore} transactions={batches.length} command={command} listing={listing} />}
+        {restore && <Outlook restore={restore} in_steps={in_steps} command={command} listing={listing} />}
         {obstacle && <p class="warn">{obstacle} Nothing can be written now.</p>}
         {is_possible && <CommentField {...field} disabled={task.is_busy} />}
       </div>
