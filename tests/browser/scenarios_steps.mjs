@@ -151,3 +151,28 @@ scenario("steps: missing rights refuse an import and a copy before any write, bu
   await toast(page).getByText("Copied 1 value").waitFor();
   await close(/401/);
 });
+
+scenario("steps: a token imports its own names, although it can't read their whole folder", async (browser) => {
+  const grants = [{ access: "write", prefix: "app/db-" }];
+  const { admin, page, close } = await signedIn(browser, grants, "#/values?prefix=app/db-");
+  await choose(page, "Actions for this list", "Import…");
+  await offer(page, numbered("app/db-", 2));
+  await button(page, "Import 2 values").or(dialog(page).locator(".task-result.bad")).waitFor();
+  equal(await dialog(page).locator(".task-result").textContent(), "", "the error");
+  await button(page, "Import 2 values").click();
+  await toast(page).getByText("Imported 2 values.").waitFor();
+  equal(await countOf(admin, ""), 2, "values");
+  await close(/401/);
+});
+
+scenario("steps: an import of several pages skips a value whose lease doesn't exist", async (browser) => {
+  const { page, close } = await open(browser, await startCluster(1), "#/values");
+  await choose(page, "Actions for this list", "Import…");
+  await offer(page, [{ name: "app/0", value: "x", lease: "app/gone" }, ...numbered("app/", 1500)]);
+  const action = dialog(page).getByRole("button", { name: /^Import \d/ });
+  equal(await action.textContent(), "Import 1,500 values", "the button");
+  await says(page, "would be tied to a lease that doesn't exist");
+  await action.click();
+  await toast(page).getByText("Imported 1,500 values.").waitFor();
+  await close();
+});
