@@ -92,6 +92,7 @@ struct Sync {
     bool prunes = false;                   // it deletes the other values of the folder
     bool allows_empty = false;             // `prunes` without any values
     // The plan ends with this name, and another request has the later values. Empty: it doesn't.
+    // Values outside of the part count only as the leases of others.
     std::string until = {};
 };
 

@@ -80,10 +80,8 @@ std::optional<Problem> check_action(const Sync& sync, const Names& names) {
                             : !fsm::is_storable_name(sync.prefix) || !sync.prefix.ends_with('/')) {
         return invalid(R"("prefix" must be a folder that ends with a slash, such as "app/".)");
     }
-    if (!sync.until.empty() && (!sync.until.starts_with(sync.prefix) ||
-                                sync.values->upper_bound(sync.until) != sync.values->end())) {
-        return invalid(
-            R"("until" must be a whole name in the folder, and no value can follow it.)");
+    if (!sync.until.empty() && !sync.until.starts_with(sync.prefix)) {
+        return invalid(R"("until" must be a whole name in the folder.)");
     }
     // The likely cause is a file that a script has failed to read.
     if (sync.prunes && sync.values->empty() && names.empty() && !sync.allows_empty) {

@@ -64,7 +64,7 @@ class Reads {
     virtual Procedure<Result<std::optional<Value>>> get(std::string name,
                                                         std::optional<Index> at) = 0;
     virtual Procedure<Result<ChangesPage>> changes(ChangesQuery query) = 0;
-    virtual bool may_read_all() const = 0;
+    virtual bool may_read_under(std::string_view prefix) const = 0;
     virtual bool may_write(std::string_view name) const = 0;
 };
 

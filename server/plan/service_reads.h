@@ -42,8 +42,8 @@ class ServiceReads final : public Reads {
     Procedure<Result<ValuesPage>> list(ValuesQuery query) override;
     Procedure<Result<std::optional<Value>>> get(std::string name, std::optional<Index> at) override;
     Procedure<Result<ChangesPage>> changes(ChangesQuery query) override;
-    bool may_read_all() const override {
-        return context_.caller.allows(fsm::NameUse::of_prefix(fsm::Access::read, ""));
+    bool may_read_under(std::string_view prefix) const override {
+        return context_.caller.allows(fsm::NameUse::of_prefix(fsm::Access::read, prefix));
     }
     bool may_write(std::string_view name) const override {
         return context_.caller.allows({fsm::Access::write, name});

@@ -1,5 +1,6 @@
 // Plans a sync, by comparing the wanted values with those of a folder at one moment.
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "fsm/text.h"
@@ -20,6 +21,7 @@ class SyncPlanner {
  private:
     // Takes the next name of either side. Returns an item without a name at the end.
     Procedure<Result<Item>> take_next();
+    Procedure<Result<Item>> take_single();
     Procedure<Result<bool>> lacks_lease(const Value& wanted);
     void add_item(Item item, bool has_no_lease);
 
@@ -29,6 +31,10 @@ class SyncPlanner {
     const std::string& after_ = page_.request().after;
     ValueCursor stored_{planning_.reads, {sync_.prefix, after_, planning_.index}};
     Sync::Values::const_iterator wanted_ = sync_.values->upper_bound(after_);
+    const Sync::Values::const_iterator end_ =
+        sync_.until.empty() ? sync_.values->end() : sync_.values->upper_bound(sync_.until);
+    // A token may have rights only for the names that it sends.
+    const bool lists_folder_ = sync_.prunes || planning_.reads.may_read_under(sync_.prefix);
     std::optional<std::string> last_rest_;
     LeaseLookup lease_lookup_{planning_.reads};
 };
@@ -50,7 +56,8 @@ Procedure<std::optional<Problem>> SyncPlanner::run() {
         if (!page_.select(item->name)) {
             continue;
         }
-        if (std::optional<Problem> problem = co_await mark_lease(leases, item->name, item->now)) {
+        if (std::optional<Problem> problem =
+                lists_folder_ ? co_await mark_lease(leases, item->name, item->now) : std::nullopt) {
             co_return problem;
         }
         const Result<bool> has_no_lease =
@@ -72,7 +79,10 @@ Procedure<std::optional<Problem>> SyncPlanner::run() {
 }
 
 Procedure<Result<Item>> SyncPlanner::take_next() {
-    const bool has_wanted = wanted_ != sync_.values->end();
+    const bool has_wanted = wanted_ != end_;
+    if (has_wanted && !lists_folder_) {
+        co_return co_await take_single();
+    }
     // Without `prune`, the other values of the folder don't matter.
     const std::optional<std::string_view> rest =
         sync_.prunes ? page_.next_selected(sync_.prefix, last_rest_) : std::nullopt;
@@ -81,7 +91,7 @@ Procedure<Result<Item>> SyncPlanner::take_next() {
     }
     std::string first = rest ? sync_.prefix + std::string(*rest) : wanted_->first;
     first = has_wanted ? std::min(first, wanted_->first) : first;
-    const std::string& last = sync_.prunes ? sync_.until : sync_.values->rbegin()->first;
+    const std::string& last = sync_.prunes ? sync_.until : std::prev(end_)->first;
     if (!last.empty() && first > last) {
         co_return Item();
     }
@@ -103,15 +113,30 @@ Procedure<Result<Item>> SyncPlanner::take_next() {
     co_return item;
 }
 
+Procedure<Result<Item>> SyncPlanner::take_single() {
+    const auto& [name, wanted] = *wanted_++;
+    Item item{name, std::nullopt, wanted};
+    if (!fsm::is_storable_name(name)) {
+        co_return item;
+    }
+    Result<std::optional<Value>> now = co_await planning_.reads.get(name, planning_.index);
+    if (now && now->has_value()) {
+        item.now = std::move(*now);
+        now = co_await planning_.reads.get(name, std::nullopt);
+    }
+    if (!now) {
+        co_return now.error();
+    }
+    if (now->has_value()) {
+        item.now->is_lease = (*now)->is_lease;
+    }
+    co_return item;
+}
+
 Procedure<Result<bool>> SyncPlanner::lacks_lease(const Value& wanted) {
     const std::string_view name = *wanted.lease;
     if (const auto own = sync_.values->find(name); own != sync_.values->end()) {
         co_return own->second.lease || has_expired(own->second, planning_.now_ns);
-    }
-    // Another part of the sync may bring it. Tied values are written last, and fail without it.
-    if (name.starts_with(sync_.prefix) &&
-        (name <= after_ || (!sync_.until.empty() && name > sync_.until))) {
-        co_return false;
     }
     const bool is_pruned = sync_.prunes && name.starts_with(sync_.prefix);
     Value tied = wanted;

@@ -78,7 +78,7 @@ Procedure<std::optional<Problem>> UndoneWrites::check_range(IndexRange range, In
             return false;
         });
         has_changes = has_changes || index != 0;
-        if (hidden && (index == 0 || reads_.may_read_all())) {
+        if (hidden && (index == 0 || reads_.may_read_under(""))) {
             break;
         }
         if (hidden) {

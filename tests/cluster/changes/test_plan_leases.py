@@ -43,9 +43,7 @@ def test_a_change_in_steps_spares_a_new_lease(make_cluster):
 
 
 def test_an_undo_restores_a_lease_with_its_values(cluster, name):
-    client = ready(cluster)
-    ports = ports_of(cluster)
-    p = f"{name}/"
+    client, ports, p = ready(cluster), ports_of(cluster), f"{name}/ended/"
     created = write(client, {p + "z": "lease"})
     client.put(p + "a", "tied", lease=p + "z")
     ended = client.delete(p + "z").json["deleted_index"]

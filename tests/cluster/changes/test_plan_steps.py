@@ -109,7 +109,7 @@ def test_a_sync_comes_in_parts(make_cluster):
         members["steps"], after = page.get("steps"), page.get("next")
     assert shown == {**dict.fromkeys("bcde", "created"), **dict.fromkeys(("a", "bb", "z"), "deleted")}
     assert contents(client, "app/") == {"b": "1", "c": "2", "d": "3", "e": "4"}
-    for wrong in ({"until": "app/a", "steps": True}, {"until": "b", "steps": True}, {"until": "app/c"}):
+    for wrong in ({"until": "app/a", "after": "app/a", "steps": True}, {"until": "b", "steps": True}, {"until": "app/c"}):
         expect(send(client, "sync", prefix="app/", values={"b": "1"}, dry_run=True, **wrong), 400)
 
 

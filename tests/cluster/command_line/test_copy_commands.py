@@ -109,7 +109,8 @@ def test_steps_keep_a_value_and_its_source_together(cluster, name):
         step = 2 if command == "copy" else 3  # a renamed value counts twice
         interfere = before_write(step, lambda _, source=source: client.put(f"{source}00150", "theirs"))
         with small_node(cluster.nodes[0], interfere) as node:
-            refused(cairn([node.port], command, source, target), f'"{source}00150" meanwhile', "128 of 200 changes")
+            refused(cairn([node.port], command, source, target), f'"{source}00150" meanwhile',
+                    "128 of 200 changes" if command == "copy" else "256 of 400 changes")
             assert plans.contents(client, target) == numbered("", 128, "mine")
             assert len(plans.contents(client, source)) == (200 if command == "copy" else 72)
             assert cairn([node.port], command, source, target).returncode == 0

@@ -32,6 +32,11 @@ export function syncSender(nodes: Nodes, request: SyncRequest): (position: Posit
   const all = sorted(request.values);
   const ends = new Map(all.map(([name], i) => [request.prefix + name, i + 1]));
   const limits = { ...(request.dryRun ? page_limits : step_limits) };
+  // The node must know that another slice brings the lease of a value.
+  const withLeases = (values: Values) => {
+    const leases = values.map(([, setting]) => (typeof setting === "object" && "lease" in setting ? setting.lease : undefined));
+    return [...new Set([...values, ...leases.map((lease) => all[(ends.get(lease ?? "") ?? 0) - 1]).filter((each) => each !== undefined)])];
+  };
   return async (position) => {
     const start = position.after === undefined ? 0 : ends.get(position.after);
     if (start === undefined) throw new Error("The node wants to continue after a name that the file doesn't have.");
@@ -39,7 +44,7 @@ export function syncSender(nodes: Nodes, request: SyncRequest): (position: Posit
       const values = leading(all.slice(start, start + limits.values), limits.bytes);
       const until = start + values.length < all.length ? request.prefix + values.at(-1)?.[0] : undefined;
       try {
-        return await planPage(nodes, { ...request, values }, { ...position, until });
+        return await planPage(nodes, { ...request, values: withLeases(values) }, { ...position, until });
       } catch (error) {
         if (!isTooLarge(error) || values.length <= 1) throw error;
         limits.bytes = values.reduce((sum, value) => sum + sizeOf(value), 0) / 2;

@@ -37,7 +37,7 @@ class ListedHistory final : public Reads {
         work += page.changes.size();
         co_return page;
     }
-    bool may_read_all() const override { return true; }
+    bool may_read_under(std::string_view /*prefix*/) const override { return true; }
     bool may_write(std::string_view /*name*/) const override { return true; }
 
     std::vector<Change> events;  // oldest first
