@@ -167,30 +167,33 @@ server::v1::Transaction Collector::take_transaction(std::int64_t now_ns, Index p
             }
         }
     }
-    if (const auto count = result.summary.permanent_count; count && version >= fsm::moves_version) {
+    const bool checks_folder = result.summary.permanent_count && version >= fsm::moves_version;
+    if (sync_ != nullptr) {
+        add_checks(checks_folder, transaction);
+    }
+    if (checks_folder) {
         server::v1::TransactionOperation::Check& check =
             *transaction.add_operations()->mutable_check();
         fsm::set_any_name(sync_->prefix, check);
         check.set_index(planned_at);
-        check.set_permanent_count(*count);
-    } else if (sync_ != nullptr) {
-        add_checks(transaction);
+        check.set_permanent_count(*result.summary.permanent_count);
     }
     return transaction;
 }
 
 // Without them, two syncs that change different names would both succeed, and leave a mixture of
 // their values.
-void Collector::add_checks(server::v1::Transaction& transaction) const {
-    static_assert(fsm::transaction_operations_max + listed_skips_max <=
-                  fsm::planned_operations_max);
+void Collector::add_checks(bool only_temporary, server::v1::Transaction& transaction) const {
     std::size_t bytes = written_bytes;
     for (const Item& item : result.items) {
-        if (item.reason != Item::Reason::unchanged) {
+        if (item.reason != Item::Reason::unchanged ||
+            (only_temporary && !item.now->is_temporary())) {
             continue;
         }
         bytes += operation_bytes + item.name.size();
-        if (bytes > body_bytes_max_) {
+        // One operation stays free for the check of the folder.
+        if (bytes > body_bytes_max_ ||
+            transaction.operations_size() + 1 >= fsm::planned_operations_max) {
             return;
         }
         server::v1::TransactionOperation::Check& check =

@@ -42,7 +42,7 @@ class Collector {
     void list(Item item);
     void add_operations(const Item& item, std::int64_t now_ns,
                         server::v1::Transaction& transaction) const;
-    void add_checks(server::v1::Transaction& transaction) const;
+    void add_checks(bool only_temporary, server::v1::Transaction& transaction) const;
 
     const bool is_dry_run_;
     const Sync* const sync_;  // null: it is another action

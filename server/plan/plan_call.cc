@@ -54,6 +54,7 @@ class PlanRun {
     // Returns the time of the newest change under the prefix up to that index, or 0.
     Awaitable<Result<std::int64_t>> last_change_ns(std::string prefix, Index until);
     Awaitable<Result<server::ListChanges::Answer>> find(server::FindChanges query);
+    Awaitable<Result<Names>> find_former_leases();
     Awaitable<std::optional<Problem>> check_unchanged();
     Awaitable<std::optional<Problem>> write();
     Awaitable<server::Transact> take_transaction();
@@ -275,10 +276,14 @@ Awaitable<std::optional<Problem>> PlanRun::plan(const Names* written) {
     }
     std::optional<StepFilter> step;
     if (call_.steps && !call_.is_dry_run) {
+        Result<Names> former_leases = call_.steps->unties ? co_await find_former_leases() : Names();
+        if (!former_leases) {
+            co_return former_leases.error();
+        }
         step.emplace(*call_.steps,
                      StepFilter::Limits{call_.step_changes_max, service_.options().body_bytes_max(),
                                         reads_.sure_bytes(), written},
-                     collector_);
+                     std::move(*former_leases), planning_.now_ns, collector_);
     }
     // One read can lead to a thousand items, each of which is much larger than what was read.
     std::optional<Problem> no_memory;
@@ -361,16 +366,33 @@ Awaitable<Result<std::int64_t>> PlanRun::last_change_ns(std::string prefix, Inde
     co_return found->changes.empty() ? 0 : found->changes.front().time_ns;
 }
 
+Awaitable<Result<Names>> PlanRun::find_former_leases() {
+    Names leases;
+    const auto take = [&](Change& change) {
+        const fsm::Bytes lease = change.before ? change.before->lease : nullptr;
+        if (lease && change.before->index <= planning_.index && leases.emplace(*lease).second) {
+            collector_.held_bytes += 2 * sizeof(std::string) + lease.size();
+        }
+        return true;
+    };
+    ChangesQuery query{"", planning_.index, present_.index, true};
+    query.bounds = fsm::NameBounds::of_prefix("");
+    const Result<std::size_t> read = co_await reads_.run(read_changes(reads_, query, take));
+    co_return read ? Result<Names>(std::move(leases)) : read.error();
+}
+
 // The conditions of the write cover only the time since the state was read.
 Awaitable<std::optional<Problem>> PlanRun::check_unchanged() {
     if (planning_.index == present_.index) {
         co_return std::nullopt;
     }
     // The earlier steps have changed the folder.
-    const bool checks_folder =
-        !call_.steps || (call_.steps->phase == 0 && call_.request.after.empty());
+    const bool is_whole = !call_.steps || (call_.steps->phase == 0 && call_.request.after.empty());
+    const std::vector<std::string> folders =
+        is_whole ? folders_read_by(call_.request, collector_.result.is_truncated)
+                 : std::vector<std::string>();
     const Result<std::optional<Change>> change = co_await reads_.run(find_outdating_change(
-        call_.request, planning_, collector_.depended_names, present_.index, checks_folder));
+        call_.request, planning_, collector_.depended_names, folders, present_.index));
     if (!change || !change->has_value()) {
         co_return change ? std::nullopt : std::optional(change.error());
     }

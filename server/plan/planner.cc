@@ -148,18 +148,6 @@ bool lacks_flags(const Sync& sync, const Request& request) {
     return !sync.overwrites || !request.restores_ttls;
 }
 
-// The folder whose values a plan reads, also if it has no item for them.
-std::optional<std::string> folder_read_by(const Request& request) {
-    if (request.names) {
-        return std::nullopt;
-    }
-    if (const auto* const sync = std::get_if<Sync>(&request.action)) {
-        return sync->prunes ? std::optional(sync->prefix) : std::nullopt;
-    }
-    const auto* const revert = std::get_if<Revert>(&request.action);
-    return revert != nullptr ? revert->prefix : std::nullopt;
-}
-
 }  // namespace
 
 std::string_view name_of(Item::Reason reason) {
@@ -276,10 +264,26 @@ Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning,
     co_return page.summary();
 }
 
-Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& request,
-                                                               const Planning& planning,
-                                                               const Names& names, Index until,
-                                                               bool checks_folder) {
+std::vector<std::string> folders_read_by(const Request& request, bool lacks_items) {
+    const auto* const revert = std::get_if<Revert>(&request.action);
+    const auto* const sync = std::get_if<Sync>(&request.action);
+    const auto* const copy = std::get_if<Copy>(&request.action);
+    if (request.names) {
+        return {};
+    }
+    if (revert != nullptr && revert->prefix) {
+        return {*revert->prefix};
+    }
+    if (sync != nullptr && (sync->prunes || lacks_items)) {
+        return {sync->prefix};
+    }
+    return copy != nullptr && lacks_items ? std::vector{copy->from, copy->to}
+                                          : std::vector<std::string>();
+}
+
+Procedure<Result<std::optional<Change>>> find_outdating_change(
+    const Request& request, const Planning& planning, const Names& names,
+    const std::vector<std::string>& folders, Index until) {
     std::optional<Change> found;
     const std::vector<std::string_view> sorted(names.begin(), names.end());
     std::optional<Problem> problem = co_await find_changes(
@@ -290,11 +294,11 @@ Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& re
     if (problem) {
         co_return std::move(*problem);
     }
-    if (const std::optional<std::string> folder = folder_read_by(request);
-        folder && checks_folder && !found) {
-        const bool is_sync = std::holds_alternative<Sync>(request.action);
+    const auto* const sync = std::get_if<Sync>(&request.action);
+    const bool counts_new_names = sync != nullptr && sync->prunes;
+    for (auto folder = folders.begin(); folder != folders.end() && !found; ++folder) {
         const auto take = [&](Change& change) {
-            if ((is_sync || (change.before && change.before->index <= planning.index)) &&
+            if ((counts_new_names || (change.before && change.before->index <= planning.index)) &&
                 !is_left_alone(request, change)) {
                 found = std::move(change);
             }

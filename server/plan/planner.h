@@ -9,7 +9,9 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/plan/plan.h"
 #include "server/plan/reads.h"
@@ -37,13 +39,15 @@ std::optional<Problem> check(const Request& request);
 // caller can read only a part of an undone write.
 Procedure<Result<Summary>> make_plan(const Request& request, Planning& planning, const Sink& sink);
 
+// Returns the folders whose values a plan depends on, also if it has no item for them. With
+// `lacks_items`, the caller hasn't kept all of its items.
+std::vector<std::string> folders_read_by(const Request& request, bool lacks_items);
+
 // Returns a change after the plan's moment, and up to `until`, that outdates the plan. `names` are
-// those of its items and their sources, except for skipped locks and leases. With `checks_folder`,
-// the names count too that a plan of a whole folder has no item for.
-Procedure<Result<std::optional<Change>>> find_outdating_change(const Request& request,
-                                                               const Planning& planning,
-                                                               const Names& names, Index until,
-                                                               bool checks_folder);
+// those of its items and their sources, except for skipped locks and leases.
+Procedure<Result<std::optional<Change>>> find_outdating_change(
+    const Request& request, const Planning& planning, const Names& names,
+    const std::vector<std::string>& folders, Index until);
 
 // The problem for a plan beyond a limit, which `sentence` names. It adds the command that carries
 // the request out in steps.

@@ -144,7 +144,11 @@ Procedure<std::optional<Problem>> RevertPlanner::add_item(Item item) {
         omission = tie_omission(planning_.reads, item.name, item.wanted);
     }
     if (!omission && item.wanted && item.wanted->lease) {
-        const Result<bool> has_ended = co_await leases_.has_ended(*item.wanted);
+        const std::string_view lease = *item.wanted->lease;
+        const bool is_restored =
+            (lease == revert_.name || (revert_.prefix && lease.starts_with(*revert_.prefix))) &&
+            page_.request().selects(lease);
+        const Result<bool> has_ended = co_await leases_.has_ended(*item.wanted, is_restored);
         if (!has_ended) {
             co_return has_ended.error();
         }

@@ -143,7 +143,7 @@ Procedure<Result<Names>> find_leases(Reads& reads, SortedNames names) {
     co_return found;
 }
 
-Procedure<Result<bool>> LeaseLookup::has_ended(const Value& then) {
+Procedure<Result<bool>> LeaseLookup::has_ended(const Value& then, bool is_restored) {
     if (then.lease && *then.lease != name_) {
         const Result<std::optional<Value>> lease =
             co_await reads_.get(std::string(*then.lease), std::nullopt);
@@ -152,8 +152,10 @@ Procedure<Result<bool>> LeaseLookup::has_ended(const Value& then) {
         }
         name_ = *then.lease;
         create_index_ = lease && lease->has_value() ? (*lease)->create_index : 0;
+        is_tied_ = create_index_ != 0 && (*lease)->lease;
     }
-    co_return then.lease && (create_index_ == 0 || create_index_ > then.index);
+    co_return then.lease &&
+        (create_index_ == 0 || create_index_ > then.index || (is_tied_ && !is_restored));
 }
 
 Procedure<Result<std::size_t>> read_changes(Reads& reads, ChangesQuery query, ChangeSink sink) {

@@ -68,13 +68,15 @@ class LeaseLookup {
  public:
     explicit LeaseLookup(Reads& reads) : reads_(reads) {}
 
-    // Returns whether `then` has a lease that is gone, was created again, or can't be read.
-    Procedure<Result<bool>> has_ended(const Value& then);
+    // Returns whether `then` has a lease that is gone, was created again, or can't be read. Unless
+    // the plan restores that lease too, it must not have a lease itself.
+    Procedure<Result<bool>> has_ended(const Value& then, bool is_restored = false);
 
  private:
     Reads& reads_;
     std::string name_;        // of the lease that was read last
     Index create_index_ = 0;  // 0: it is gone
+    bool is_tied_ = false;
 };
 
 // Takes a change, and returns whether to go on.

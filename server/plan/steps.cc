@@ -7,14 +7,15 @@
 
 #include "fsm/limits.h"
 #include "fsm/transaction.h"
+#include "server/plan/rules.h"
 
 namespace cairn::plan {
 namespace {
 
-enum class Kind : std::uint8_t { grows, shrinks, deletes, unties, ties };
-constexpr std::array all_kinds{Kind::grows, Kind::shrinks, Kind::deletes, Kind::unties, Kind::ties};
+enum class Kind : std::uint8_t { grows, shrinks, deletes, ties };
+constexpr std::array all_kinds{Kind::grows, Kind::shrinks, Kind::deletes, Kind::ties};
 constexpr std::uint64_t last_phase = 4;
-constexpr std::size_t fixed_numbers = 7;
+constexpr std::size_t fixed_numbers = 8;
 constexpr std::size_t numbers_max = 4096;
 
 std::uint64_t bit_of(Kind kind) {
@@ -22,10 +23,9 @@ std::uint64_t bit_of(Kind kind) {
 }
 
 std::uint64_t phase_of(Kind kind, bool frees_first) {
-    if (kind == Kind::unties || kind == Kind::ties) {
-        return kind == Kind::unties ? 3 : last_phase;
-    }
-    return kind == (frees_first ? Kind::grows : Kind::deletes) ? 2 : 1;
+    constexpr std::array<std::uint64_t, 4> usual{1, 1, 2, last_phase};
+    constexpr std::array<std::uint64_t, 4> tight{3, 2, 1, last_phase};
+    return (frees_first ? tight : usual).at(static_cast<std::size_t>(kind));
 }
 
 // What joined items change together.
@@ -33,6 +33,7 @@ struct Load {
     explicit Load(std::span<const Item> joined);
 
     Kind kind = Kind::deletes;
+    bool unties = false;
     std::size_t change_count = 0;
     std::size_t written_bytes = 0;
 };
@@ -43,21 +44,20 @@ Load::Load(std::span<const Item> joined) {
     };
     std::size_t added_bytes = 0;
     std::size_t freed_bytes = 0;
-    bool was_tied = false;
     bool is_tied = false;
     for (const Item& item : joined) {
         if (item.change_count() != 0) {
             change_count += item.change_count();
             written_bytes += written_bytes_of(item);
             added_bytes += stored_bytes(item.name, item.wanted);
-            freed_bytes += stored_bytes(item.name, item.now) +
-                           (item.deletes_source() ? stored_bytes(item.source, item.wanted) : 0);
-            was_tied = was_tied || (item.now && item.now->lease);
+            // The source of a rename doesn't count, because it may be under another quota.
+            freed_bytes += stored_bytes(item.name, item.now);
+            unties = unties || (item.now && item.now->lease);
             is_tied = is_tied || (item.wanted && item.wanted->lease);
         }
     }
-    if (was_tied || is_tied) {
-        kind = is_tied ? Kind::ties : Kind::unties;
+    if (is_tied) {
+        kind = Kind::ties;
     } else if (added_bytes != 0) {
         kind = added_bytes < freed_bytes ? Kind::shrinks : Kind::grows;
     }
@@ -79,8 +79,8 @@ std::optional<Steps> Steps::parse(std::string_view text) {
         numbers[0] > last_phase) {
         return std::nullopt;
     }
-    Steps steps{numbers[0], numbers[1] != 0, numbers[2] != 0, numbers[3] != 0,
-                numbers[4], numbers[5],      numbers[6]};
+    Steps steps{numbers[0],      numbers[1] != 0, numbers[2] != 0, numbers[3] != 0,
+                numbers[4] != 0, numbers[5],      numbers[6],      numbers[7]};
     for (std::size_t at = fixed_numbers; at < numbers.size(); at += 2) {
         steps.growths.push_back({numbers[at], numbers[at + 1]});
     }
@@ -92,7 +92,8 @@ std::string Steps::text() const {
     const auto append = [&text](auto... numbers) {
         ((text += std::to_string(std::uint64_t{numbers}) + '.'), ...);
     };
-    append(phase, is_refused, may_write_some, frees_first, kinds, change_count, written_bytes);
+    append(phase, is_refused, may_write_some, frees_first, unties, kinds, change_count,
+           written_bytes);
     for (const fsm::Growth& growth : growths) {
         append(growth.added_bytes, growth.freed_bytes);
     }
@@ -109,6 +110,7 @@ bool Steps::add_page(std::span<const Item> items, std::size_t body_bytes_max) {
         const Load load(items.subspan(first, at + 1 - first));
         first = at + 1;
         kinds |= load.change_count != 0 ? bit_of(load.kind) : 0;
+        unties = unties || load.unties;
         change_count += load.change_count;
         written_bytes += load.written_bytes;
         fits = fits && fits_transaction(load.change_count, load.written_bytes, body_bytes_max);
@@ -142,7 +144,8 @@ bool StepFilter::add(Item item) {
     std::vector<Item> joined = std::exchange(joined_, {});
     const Load load(joined);
     const bool is_due =
-        load.change_count != 0 && phase_of(load.kind, steps_.frees_first) == steps_.phase;
+        load.change_count != 0 && phase_of(load.kind, steps_.frees_first) == steps_.phase &&
+        std::ranges::none_of(joined, [this](const Item& each) { return is_left_out(each); });
     if (is_due && !fits(joined)) {
         is_full_ = true;
         return false;
@@ -155,6 +158,15 @@ bool StepFilter::add(Item item) {
         }
     }
     return takes_more;
+}
+
+// A value that has expired since the preview would fail its condition, and so stop the plan.
+bool StepFilter::is_left_out(const Item& item) const {
+    const bool is_gone = item.source.empty() ? !item.wanted && has_expired(item.now, now_ns_)
+                                             : has_expired(item.wanted, now_ns_);
+    return item.change_count() != 0 &&
+           (is_gone || (item.now && former_leases_.contains(item.name)) ||
+            former_leases_.contains(item.source));
 }
 
 bool StepFilter::fits(std::span<const Item> joined) const {

@@ -4,10 +4,11 @@
 // A node keeps nothing between the requests, so any node can take the next one. The preview passes
 // the whole plan once. The writes then pass it once for each phase that has changes:
 //
-//   1. puts, or if a quota is tight, all changes that free space
-//   2. the other changes, so that an interruption leaves too many values rather than too few
-//   3. values that lose their lease, which the earlier phases must still see as a lease
-//   4. tied values, whose leases the earlier phases may restore or untie
+//   1. puts, so that an interruption leaves too many values rather than too few
+//   2. deletions
+//   3. tied values, whose leases the earlier phases may restore or untie
+//
+// If a quota is tight, the deletions come first, and then the puts that free space.
 #pragma once
 
 #include <cstddef>
@@ -16,6 +17,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "fsm/quota_use.h"
@@ -40,6 +42,7 @@ struct Steps {
     bool is_refused = false;      // the preview has had a conflict or a refusal
     bool may_write_some = false;  // the caller has the right to one of the changes
     bool frees_first = false;
+    bool unties = false;      // a change takes a value from its lease
     std::uint64_t kinds = 0;  // one bit for each kind of change that the plan has
     std::uint64_t change_count = 0;
     std::uint64_t written_bytes = 0;
@@ -57,8 +60,14 @@ class StepFilter {
         const Names* written = nullptr;
     };
 
-    StepFilter(const Steps& steps, Limits limits, Collector& collector)
-        : steps_(steps), limits_(limits), collector_(collector) {}
+    // `former_leases` have lost a tied value since the plan's moment. The preview has skipped them.
+    StepFilter(const Steps& steps, Limits limits, Names former_leases, std::int64_t now_ns,
+               Collector& collector)
+        : steps_(steps),
+          limits_(limits),
+          former_leases_(std::move(former_leases)),
+          now_ns_(now_ns),
+          collector_(collector) {}
 
     // It is the planner's Sink.
     bool add(Item item);
@@ -68,10 +77,13 @@ class StepFilter {
     }
 
  private:
+    bool is_left_out(const Item& item) const;
     bool fits(std::span<const Item> joined) const;
 
     const Steps& steps_;
     const Limits limits_;
+    const Names former_leases_;
+    const std::int64_t now_ns_;
     Collector& collector_;
     std::vector<Item> joined_;
     std::string last_name_;

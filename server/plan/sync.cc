@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fsm/text.h"
+#include "fsm/values/name_range.h"
 #include "fsm/write_engine.h"
 #include "server/plan/actions.h"
 #include "server/plan/searches.h"
@@ -41,6 +42,8 @@ class SyncPlanner {
 
 Procedure<std::optional<Problem>> SyncPlanner::run() {
     ValueCursor leases(planning_.reads, {.prefix = sync_.prefix, .only_leases = true});
+    std::string last_lease;
+    Result<bool> has_no_lease = false;
     std::size_t stored_count = 0;
     std::size_t permanent_count = 0;
     while (true) {
@@ -60,8 +63,11 @@ Procedure<std::optional<Problem>> SyncPlanner::run() {
                 lists_folder_ ? co_await mark_lease(leases, item->name, item->now) : std::nullopt) {
             co_return problem;
         }
-        const Result<bool> has_no_lease =
-            item->wanted && item->wanted->lease ? co_await lacks_lease(*item->wanted) : false;
+        const std::string_view lease = item->wanted ? item->wanted->lease.or_empty() : "";
+        if (lease != last_lease) {
+            last_lease = lease;
+            has_no_lease = lease.empty() ? false : co_await lacks_lease(*item->wanted);
+        }
         if (!has_no_lease) {
             co_return has_no_lease.error();
         }
@@ -135,10 +141,21 @@ Procedure<Result<Item>> SyncPlanner::take_single() {
 
 Procedure<Result<bool>> SyncPlanner::lacks_lease(const Value& wanted) {
     const std::string_view name = *wanted.lease;
-    if (const auto own = sync_.values->find(name); own != sync_.values->end()) {
-        co_return own->second.lease || has_expired(own->second, planning_.now_ns);
+    const auto own = sync_.values->find(name);
+    const bool is_selected = page_.request().selects(name);
+    if (own != sync_.values->end() && is_selected && !has_expired(own->second, planning_.now_ns) &&
+        fsm::is_storable_name(name) && !fsm::is_reserved(name)) {
+        const Result<std::optional<Value>> now =
+            co_await planning_.reads.get(own->first, planning_.index);
+        if (!now) {
+            co_return now.error();
+        }
+        const bool stays =
+            now->has_value() && (!sync_.overwrites || omission_of(page_.request(), name, *now));
+        co_return static_cast<bool>(stays ? (*now)->lease : own->second.lease);
     }
-    const bool is_pruned = sync_.prunes && name.starts_with(sync_.prefix);
+    const bool is_pruned =
+        sync_.prunes && is_selected && own == sync_.values->end() && name.starts_with(sync_.prefix);
     Value tied = wanted;
     tied.index = UINT64_MAX;
     co_return is_pruned ? true : co_await lease_lookup_.has_ended(tied);
@@ -160,7 +177,8 @@ void SyncPlanner::add_item(Item item, bool has_no_lease) {
         page_.add_omitted(std::move(item), *of_tie);
     } else if (has_no_lease) {
         page_.add_omitted(std::move(item),
-                          {Item::Reason::lease, "would be tied to a lease that doesn't exist"});
+                          {Item::Reason::lease,
+                           "would be tied to a lease that doesn't exist, or has a lease itself"});
     } else {
         page_.add(std::move(item));
     }

@@ -103,9 +103,12 @@ class UndoPlanner {
     }
     template <class Predicate>
     std::vector<std::string_view> names_if(const Predicate& predicate) const;
-    bool fits_memory() const {
-        return planning_.held_bytes <=
-               (window_.size() == 1 ? planning_.held_bytes_max : window_bytes_max);
+    bool fits_memory() const { return planning_.held_bytes <= held_bytes_max_; }
+    // A window that needs more than this is planned again with fewer names.
+    void allow_window_bytes() {
+        held_bytes_max_ = window_.size() == 1 ? planning_.held_bytes_max
+                                              : std::min(planning_.held_bytes + window_bytes_max,
+                                                         planning_.held_bytes_max);
     }
 
     UndoScope& scope_;
@@ -113,6 +116,7 @@ class UndoPlanner {
     const bool has_all_;
     Planning& planning_ = scope_.planning;
     PageBuilder& page_ = scope_.page;
+    std::size_t held_bytes_max_ = 0;
     Names read_names_;
     using Targets = std::map<std::string, Target, std::less<>>;
     Targets targets_;
@@ -138,6 +142,7 @@ Procedure<std::optional<Problem>> UndoPlanner::run() {
 }
 
 UndoPlanner::Step UndoPlanner::read_targets() {
+    allow_window_bytes();
     std::optional<Problem> problem = co_await read_connected(window_);
     if (!problem && !has_all_ && unrecorded_.has_got_any()) {
         Names sources;
@@ -153,6 +158,7 @@ UndoPlanner::Step UndoPlanner::read_targets() {
     if (problem) {
         co_return problem;
     }
+    allow_window_bytes();
     moves_.finish();
     if (!moves_.has_only([this](std::string_view name) { return targets_.contains(name); })) {
         co_return Problem{Reason::not_permitted, "The rights of this token have changed."};
@@ -185,6 +191,8 @@ UndoPlanner::Step UndoPlanner::read_connected(Names names) {
             co_return problem;
         }
         names = std::move(connected);
+        // A smaller window may be connected to just as many names.
+        held_bytes_max_ = fits_memory() ? planning_.held_bytes_max : held_bytes_max_;
     }
     co_return fits_memory() ? std::nullopt : std::optional(too_large());
 }

@@ -211,9 +211,9 @@ int apply_sync(const FolderOptions& options, const FileSettings& settings,
         files, [&](const auto& file) { return !candidates.contains(file.first); }));
     untouched.extra =
         options.prune ? 0 : count_extra(options.prefix, settings.values, stored.values, session);
-    const bool sends_all = stored.index != 0 && (!options.prune || may_prune_all);
-    const PlanRequest request =
-        sync_request(options.prefix, candidates, sends_all ? &files : nullptr, options.prune);
+    files.insert(candidates.begin(), candidates.end());
+    const PlanRequest request = sync_request(options.prefix, candidates, files,
+                                             options.prune && may_prune_all && stored.index != 0);
     PlanRun run(request, writing, changes, session);
     if (const auto failed = candidates.empty() ? std::nullopt : run.preview(stored.index)) {
         const int status = run.report(*failed);

@@ -16,7 +16,7 @@ namespace cairn::client {
 namespace {
 
 // Beyond this, checking the unchanged values isn't worth sending them.
-constexpr PartSize whole_size{20'000, std::size_t{4} << 20U};
+constexpr PartSize whole_size{15'000, std::size_t{4} << 20U};
 
 // The elements of a JSON list or object, and of its twin for names that aren't UTF-8.
 class NamedElements {
@@ -101,22 +101,26 @@ std::string part_after(const std::string& prefix, const SyncedValues& candidates
     return json;
 }
 
-std::string whole_folder(const SyncedValues& all, bool prunes) {
+std::string whole_folder(const std::string& prefix, const SyncedValues& all, bool prunes) {
     if (end_of_part(all, all.begin(), whole_size) != all.end()) {
         return "";
     }
+    if (!prunes) {
+        return part_after(prefix, all, "", {});
+    }
     NamedElements values;
     for (const auto& each : all) {
-        add_value(each, values);
+        if (each.second.bytes != nullptr) {
+            add_value(each, values);
+        }
     }
-    return values.members("values", '{', '}') +
-           (prunes ? R"(,"prune":true,"allow_empty":true)" : "");
+    return values.members("values", '{', '}') + R"(,"prune":true,"allow_empty":true)";
 }
 
 }  // namespace
 
 PlanRequest sync_request(const std::string& prefix, const SyncedValues& candidates,
-                         const SyncedValues* all, bool prunes) {
+                         const SyncedValues& all, bool prunes) {
     PlanRequest request{"/v1/sync"};
     if (prefix.empty()) {
         request.members["all"] = true;
@@ -126,9 +130,7 @@ PlanRequest sync_request(const std::string& prefix, const SyncedValues& candidat
     request.part = [&prefix, &candidates](const std::string& after, PartSize size) {
         return part_after(prefix, candidates, after, size);
     };
-    if (all != nullptr) {
-        request.whole = [all, prunes] { return whole_folder(*all, prunes); };
-    }
+    request.whole = [&prefix, &all, prunes] { return whole_folder(prefix, all, prunes); };
     const auto largest = std::ranges::max_element(candidates, {}, size_of);
     if (largest != candidates.end() && largest->second.bytes != nullptr) {
         request.largest_value = fmt::format("{} has {}", server::in_quotes(largest->first),

@@ -18,9 +18,10 @@ struct SyncedValue {
 // By the rest of the name after the prefix.
 using SyncedValues = std::map<std::string, SyncedValue>;
 
-// `candidates` are the names that aren't stored as the files have them. `all` has every file; it is
-// null if `prunes` must not apply to the whole folder. The arguments must outlive the result.
+// `candidates` are the names that aren't stored as the files have them. `all` has these and every
+// file. With `prunes`, the node may delete any other value of the folder. The arguments must
+// outlive the result.
 PlanRequest sync_request(const std::string& prefix, const SyncedValues& candidates,
-                         const SyncedValues* all, bool prunes);
+                         const SyncedValues& all, bool prunes);
 
 }  // namespace cairn::client

@@ -187,6 +187,9 @@ std::optional<Asked> PlanRun::write_whole() {
     if (needs_steps_) {
         return std::nullopt;
     }
+    if (refusal_ && refusal_->reply.status == 412) {
+        return refusal_;
+    }
     Json members = Json::object();
     const Untouched& untouched = changes_.totals.untouched;
     if (!request_.part && !changed_names_.empty() &&

@@ -4,7 +4,7 @@ import concurrent.futures
 import cluster as harness
 from plans import (carry_out, changes_at, contents, each_step, numbered, outline, preview, preview_pages, ready, send,
                    transact, write)
-from stores import expect
+from stores import eventually, expect
 
 
 def one_node(make_cluster, *options):
@@ -52,6 +52,52 @@ def test_a_tight_quota_frees_space_first_and_counts_all_pages(make_cluster):
     values = numbered("a", 9, "y" * 100_000)
     order = written_by(each_step(client, "sync", page_limit=2, values=values, **request))
     assert [names[0][4] for names in order] == ["z"] * 4 + ["a"] * 5 and contents(client, "app/") == values
+
+
+def test_a_tight_quota_deletes_tied_values_and_shrinks_others_before_it_grows(make_cluster):
+    client = one_node(make_cluster, "--max-data-bytes", "1MiB")
+    write(client, {"lease": "", "app/y": "x" * 500_000})
+    expect(client.put("app/z", "x" * 500_000, lease="lease"), 201)
+    values = {"a": "x" * 900_000, "y": "small"}
+    assert written_by(each_step(client, "sync", prefix="app/", values=values, prune=True)) == [
+        ["app/z"], ["app/y"], ["app/a"]]
+
+
+def test_a_step_leaves_out_a_lease_whose_values_an_earlier_step_has_deleted(make_cluster):
+    client = one_node(make_cluster)
+    write(client, {"lease": "", "b/keep": "precious", "b/z": "precious"})
+    for name, lease in (("b/tied", "b/keep"), ("b/w", "b/z"), ("a/keep", "lease"), ("a/more", "lease")):
+        expect(client.put(name, "other", lease=lease), 201)
+    steps = each_step(client, "copy", source="a/", to="b/", overwrite=True, prune=True, limit=1)
+    assert written_by(steps) == [["b/tied"], ["b/w"], ["b/more"]]
+    assert contents(client, "b/") == {"keep": "precious", "more": "other", "z": "precious"}
+
+
+def test_a_source_that_expires_does_not_stop_the_steps(make_cluster):
+    client = one_node(make_cluster)
+    write(client, {"a/1": "x", "a/3": "x"})
+    expect(client.put("a/2", "x", ttl=f"{2 * harness.slowness}s"), 201)
+    steps = each_step(client, "rename", source="a/", to="b/", limit=1)
+    next(steps)
+    eventually(lambda: client.get("a/2").status == 404, "the value expires")
+    assert written_by(steps) == [["a/3", "b/3"]]
+
+
+def test_a_plan_skips_a_tie_that_would_fail(make_cluster):
+    client = one_node(make_cluster)
+    write(client, {"root": ""})
+    expect(client.put("tied", "", lease="root"), 201)
+    values = {"a": {"value": "", "lease": "tied"}, "b": {"value": "", "lease": "app/c"}, "c": ""}
+    done = carry_out(client, "sync", prefix="app/", values=values, names=["app/a", "app/b"])
+    assert outline(done, "app/") == {"a": "lease", "b": "lease"}
+
+
+def test_an_outdated_plan_is_noticed_beyond_the_listed_names(make_cluster):
+    client = one_node(make_cluster)
+    for folder in ("a/", "b/", "a/z", "b/z"):
+        planned_at = write(client, numbered(folder, 5100, "x"))
+    write(client, {"b/z05099": "theirs"})
+    expect(send(client, "copy", source="a/", to="b/", overwrite=True, planned_at=planned_at), 412)
 
 
 def test_no_step_follows_a_preview_that_is_incomplete_or_refused(make_cluster):

@@ -141,7 +141,8 @@ def test_a_node_need_not_compare_a_huge_folder_twice():
 
 def test_a_sync_fails_if_another_one_has_come_in_between(cluster, name, directory):
     client = plans.ready(cluster)
-    for more, theirs in (((), {f"{name}/K00000": "theirs"}), (("--prune",), {f"{name}/other": "theirs"})):
+    for more, theirs in (((), {f"{name}/K00000": "theirs"}), (("--prune",), {f"{name}/other": "theirs"}),
+                         (("--prune", "--exclude", "other"), {f"{name}/K00000": "theirs"})):
         plans.write(client, {f"{name}/K00000": "1"})
         with small_node(cluster.nodes[0], before_write(1, lambda _, theirs=theirs: plans.write(client, theirs))) as node:
             refused(cairn([node.port], "sync", settings(directory, 2, "1"), name, *more), "meanwhile", status=4)

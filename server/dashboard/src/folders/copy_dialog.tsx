@@ -9,7 +9,7 @@ import { useGrants } from "../connection/session";
 import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
 import { useHiddenRowsQuestion } from "../parts/out_of_sight";
-import { useRead } from "../past/reading";
+import { useRead } from "../parts/use_read";
 import { compare, folderOf, isDestructive, requestFor, targetOf, type Comparison, type Pair, type Route } from "./comparison";
 import { CopyPreview, useListing } from "./copy_preview";
 import { forecast, NeedsSteps, Unconfirmed } from "./node_plan";

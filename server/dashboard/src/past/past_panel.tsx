@@ -14,7 +14,8 @@ import { LockBadge } from "../parts/value_marks";
 import { closeValue, formatPlace, type Place } from "../base/place";
 import { timeText } from "./moments";
 import { ReadFailure } from "./read_failure";
-import { useRead, usualConsistency } from "./reading";
+import { useRead } from "../parts/use_read";
+import { usualConsistency } from "./reading";
 
 function Content({ value }: { value: Bytes }) {
   const picture = pictureOf(value);

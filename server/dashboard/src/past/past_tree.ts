@@ -8,7 +8,7 @@ import { problemText } from "../connection/api";
 import { readPage } from "../connection/lease_reads";
 import { countSoon } from "../folders/usage";
 import { folder_choices } from "../parts/tree";
-import { useRead } from "./reading";
+import { useRead } from "../parts/use_read";
 
 const page_rows = 500;
 

@@ -22,7 +22,8 @@ import { fixedMoment, isDuration, isIndex, momentLabel, timeText } from "./momen
 import { PastPanel } from "./past_panel";
 import { usePastTree } from "./past_tree";
 import { ReadFailure } from "./read_failure";
-import { readChanges, useRead } from "./reading";
+import { useRead } from "../parts/use_read";
+import { readChanges } from "./reading";
 import { RevertDialog } from "./restore_dialog";
 import { SecretText } from "../parts/secret_text";
 

@@ -1,5 +1,4 @@
 // Reads the history for the views.
-import { useEffect, useState } from "preact/hooks";
 import { changesPageOf, changesRequest, type ChangeFilter, type ChangesPage, type PastChange } from "cairn-client/changes";
 import { cairn, connection } from "../connection/connection";
 import type { Query } from "../connection/lease_reads";
@@ -47,28 +46,4 @@ export async function readEntry(index: number, signal: AbortSignal): Promise<Log
     after = page.next;
   } while (after !== undefined && changes.length < held_values_max && bytes < held_bytes_max);
   return { index, changes: changes.reverse(), hidden, is_whole: after === undefined };
-}
-
-export interface ReadState<Result> {
-  /** The result is undefined during the read, and after a failure. */
-  result?: Result;
-  error?: unknown;
-  again(): void;
-}
-
-/** Calls `read` once, and again when `key` changes. */
-export function useRead<Result>(key: unknown, read: (signal: AbortSignal) => Promise<Result>): ReadState<Result> {
-  const [round, setRound] = useState(0);
-  const [outcome, setOutcome] = useState<{ key: unknown; round: number; result?: Result; error?: unknown } | null>(null);
-  useEffect(() => {
-    const abort = new AbortController();
-    const end = (ended: { result: Result } | { error: unknown }) => abort.signal.aborted || setOutcome({ key, round, ...ended });
-    read(abort.signal).then(
-      (result) => end({ result }),
-      (error: unknown) => end({ error }),
-    );
-    return () => abort.abort();
-  }, [key, round]);
-  const { result, error } = outcome !== null && outcome.key === key && outcome.round === round ? outcome : ({} as Partial<ReadState<Result>>);
-  return { result, error, again: () => setRound(round + 1) };
 }

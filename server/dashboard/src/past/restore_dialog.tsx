@@ -19,7 +19,7 @@ import { tell } from "../parts/toast";
 import { movedText } from "../parts/value_marks";
 import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
-import { useRead } from "./reading";
+import { useRead } from "../parts/use_read";
 import { readOwnUndo, readRestore, type Restore } from "./restore_preview";
 
 /** The list has this order, with the actions that can do harm first. */

@@ -83,6 +83,28 @@ TEST_CASE("marks: the transaction of a plan fails if one of its names has become
     CHECK(teams.machine.size() == 2);
 }
 
+TEST_CASE("marks: the check of a folder notices each change of its permanent values") {
+    const auto status_after = [](Operations change, Version version = latest_version) {
+        Teams teams({}, version);
+        REQUIRE(teams.run(heavy, Operations().put("f/a", 1).put("f/b", 1)) == Status::ok);
+        Operations checked;
+        auto& check = *checked.put("other", 1).transaction.add_operations()->mutable_check();
+        check.set_name("f/");
+        check.set_index(teams.machine.applied_index());
+        check.set_permanent_count(2);
+        REQUIRE(teams.run(heavy, change) == Status::ok);
+        return teams.run(heavy, checked);
+    };
+    Operations lock;
+    add_put(lock, "f/lock", 60);
+    CHECK(status_after(lock.put("f0", 1)) == Status::ok);
+    CHECK(status_after(lock, marks_version - 1) == Status::invalid);
+    CHECK(status_after(Operations().remove("f/a")) == Status::conflict);
+    CHECK(status_after(Operations().touch("f/a", 60)) == Status::conflict);
+    CHECK(status_after(Operations().put("f/b", 1)) == Status::conflict);
+    CHECK(status_after(Operations().remove("f/a").put("f/c", 1)) == Status::conflict);
+}
+
 Operations draw_write(std::mt19937& random) {
     const std::string name(1, static_cast<char>('a' + random() % 5));
     const std::string other(1, static_cast<char>('a' + random() % 5));

@@ -1,5 +1,6 @@
 // The planner of an undo, on a history that a node can't be made to write, or that is too large.
 #include <algorithm>
+#include <array>
 #include <random>
 #include <string>
 #include <vector>
@@ -48,9 +49,9 @@ Procedure<> keep_summary(Procedure<Result<Summary>> planner, Result<Summary>& su
     summary = co_await planner;
 }
 
-std::vector<Item> all_pages_of_undo(ListedHistory& history) {
+std::vector<Item> all_pages_of_undo(ListedHistory& history, std::size_t items_max = 200) {
     const Index last = history.events.back().index;
-    Request request{.action = Undo{{{history.events.front().index, last}}}, .items_max = 200};
+    Request request{.action = Undo{{{history.events.front().index, last}}}, .items_max = items_max};
     std::vector<Item> items;
     const Sink sink = [&items](Item item) {
         items.push_back(std::move(item));
@@ -82,6 +83,21 @@ TEST_CASE("undo: a name can have several changes in one entry") {
     CHECK((items[0].kind == Item::Kind::change && !items[0].wanted && items[0].now->index == 9));
     CHECK((items[1].kind == Item::Kind::change && *items[1].wanted->bytes == "old"));
     CHECK(items[2].reason == Item::Reason::expired);
+}
+
+TEST_CASE("undo: a page reads unrecorded changes with equal contents only a few times") {
+    constexpr std::size_t count = 7'000;
+    const std::array values{Value{fsm::Bytes("true"), 3}, Value{fsm::Bytes("false"), 3}};
+    ListedHistory history;
+    for (std::size_t number = 0; number < count; ++number) {
+        history.events.push_back({.name = std::to_string(1'000'000 + number),
+                                  .index = 9,
+                                  .before = values.at(number % 2),
+                                  .after = values.at(1 - number % 2),
+                                  .may_be_move = true});
+    }
+    CHECK(all_pages_of_undo(history, 1000).size() == count);
+    CHECK(history.work < 30 * count);
 }
 
 TEST_CASE("undo: five times the writes take about five times the reads") {
