@@ -197,6 +197,8 @@ void add_exclude(CLI::App& command, FolderOptions& options) {
     add_repeated(command, "--exclude", "PATTERN", options.excluded,
                  "Skip the files or settings that match this pattern, as in\n"
                  ".gitignore or .cairnignore. Can be repeated");
+    command.add_flag("--include-ignored", options.includes_ignored,
+                     "In a folder, treat the files that git ignores like all others");
 }
 
 void add_use_umask(CLI::App& command, bool& uses_umask) {

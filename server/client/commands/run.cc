@@ -22,6 +22,7 @@ namespace {
 
 struct RunOptions : VariableOptions {
     bool restart = false;
+    bool allows_empty = false;
     std::chrono::milliseconds stop_timeout{10'000};  // from SIGTERM to SIGKILL
     bool has_stop_timeout = false;                   // it isn't the default
 };
@@ -43,19 +44,26 @@ std::optional<ValuesByFolder> read_values(const RunOptions& options, Session& se
     return status == exit_done ? std::optional(std::move(folders)) : std::nullopt;
 }
 
-// None, after reporting the causes and `outcome`, if the values can't be variables.
+bool is_empty(const ValuesByRest& folder) {
+    return std::ranges::all_of(
+        folder, [](const auto& value) { return is_folder_marker(value.first, value.second); });
+}
+
+// None, after reporting the causes and `outcome`, if the values can't be variables, or are missing.
 std::optional<Variables> checked_variables(const RunOptions& options, const ValuesByFolder& values,
                                            const std::string& outcome) {
     Faults faults;
+    for (std::size_t i = 0; i < values.size() && !options.allows_empty; ++i) {
+        // The likely cause is a misspelled or renamed folder.
+        if (is_empty(values[i])) {
+            faults.add("there are no values under " + server::in_quotes(options.prefixes[i]) +
+                       "; if that is right, add --allow-empty");
+        }
+    }
     Variables variables = make_variables(options, values, faults);
     if (!faults.empty()) {
         faults.report(outcome);
         return std::nullopt;
-    }
-    for (std::size_t i = 0; i < values.size(); ++i) {
-        if (values[i].empty() || variables.empty()) {
-            complain("there are no values under " + server::in_quotes(options.prefixes[i]));
-        }
     }
     return variables;
 }
@@ -178,7 +186,7 @@ bool Supervisor::take_changes(const std::string& outcome) {
         return false;
     }
     // Most likely a mistake, such as a node that was started with an empty data directory.
-    if (std::ranges::all_of(values_, &ValuesByRest::empty) && wanted_) {
+    if (std::ranges::all_of(values_, is_empty) && wanted_) {
         complain("all values under " + server::in_quotes(options_.prefixes[0]) + " are gone; " +
                  outcome);
     } else if (std::optional<Variables> variables = checked_variables(options_, values_, outcome)) {
@@ -235,7 +243,7 @@ class RunCommand final : public ClusterCommand {
         app.footer(
             "With the prefix app/, the value app/db/host is the variable DB_HOST:\n"
             "  cairn run app/ -- printenv DB_HOST\n\n"
-            "Exit status: that of COMMAND; 125 if the values couldn't be read or can't be "
+            "Exit status: that of COMMAND; 125 if the values are missing or can't be "
             "variables.");
         add_prefix(app, prefix_, "Folder of the values, such as app/").required();
         add_program(app, options_.command);
@@ -245,6 +253,8 @@ class RunCommand final : public ClusterCommand {
             "Name the variables as this framework reads them, with one for each\nitem of a list")
             .excludes("--keep-case");
         add_defaults(app, defaults_);
+        app.add_flag("--allow-empty", options_.allows_empty,
+                     "Start the command even if a folder has no values");
         app.add_flag("--restart", options_.restart,
                      "Stop the command and start it again when a variable changes, once\n"
                      "for a whole transaction");

@@ -32,7 +32,13 @@ class SyncCommand final : public ClusterCommand {
         app.add_flag("--allow-empty", options_.allow_empty,
                      "Prune even if PATH has no files or settings")
             ->needs("--prune");
-        add_validate(app, options_.validates);
+        app.add_flag_callback(
+            "--validate", [this] { options_.validation = FolderOptions::Validation::all; },
+            "Also refuse broken syntax in the files that haven't changed");
+        app.add_flag_callback(
+               "--no-validate", [this] { options_.validation = FolderOptions::Validation::none; },
+               "Store JSON, YAML, TOML and flags even if their syntax is broken")
+            ->excludes("--validate");
         add_plan_flags(app, writing_, "Only show the changes; exit status 4 if there are any");
     }
 

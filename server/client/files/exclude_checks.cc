@@ -158,7 +158,8 @@ void check_exclusions(const FolderOptions& options, IgnoreRules& rules, const St
         } else if (const std::string as_path = pattern_for_path(options.directory, pattern);
                    as_path.size() < pattern.size() && !as_path.empty() && options.file.empty()) {
             // It starts with the folder, and would miss the file once that exists.
-            complain("warning: " + start + exclude_options({as_path}));
+            complain(start + exclude_options({as_path}));
+            are_valid = false;
         }
     }
     if (!are_valid) {

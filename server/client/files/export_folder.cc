@@ -57,7 +57,7 @@ class FolderExport {
     server::Expected<> plan_creation(const std::string& rest, const Found& found);
     server::Expected<> pass_on_access(const std::string& rest, bool changes_kind);
     void plan(const std::map<std::string, Found>& differing);
-    void warn_of_ignored_files() const;
+    void spare_ignored_files(const std::map<std::string, Found>& differing);
 
     server::Expected<> write(const FileChange& change);
     void write_all();
@@ -306,22 +306,31 @@ void FolderExport::plan(const std::map<std::string, Found>& differing) {
 }
 
 // git can't restore these files.
-void FolderExport::warn_of_ignored_files() const {
-    for (const bool is_deleted : {true, false}) {
-        std::vector<std::string> paths;
-        for (const FileChange& change : changes_) {
-            if (change.before && change.after.has_value() != is_deleted) {
-                paths.push_back(change.rest);
-            }
-        }
-        const std::set<std::string> ignored =
-            paths.empty() ? std::set<std::string>() : ignored_by_git(options_.directory, paths);
-        if (!ignored.empty()) {
-            complain("warning: git ignores " + listed_paths(ignored) + ", which export " +
-                     (is_deleted ? "deletes" : "overwrites") +
-                     "; to keep files, list them in .cairnignore or use --exclude");
+void FolderExport::spare_ignored_files(const std::map<std::string, Found>& differing) {
+    std::vector<std::string> paths(pruned_.begin(), pruned_.end());
+    for (const auto& [rest, found] : differing) {
+        if (found.kind == Found::Kind::file && found.rest == rest) {
+            paths.push_back(rest);
         }
     }
+    GitRules git(options_.directory);
+    if (paths.empty() || git.ignores_whole_folder()) {
+        return;
+    }
+    std::set<std::string> kept;
+    for (const std::string& rest : git.find_ignored(paths)) {
+        if (pruned_.erase(rest) != 0) {
+            kept.insert(rest);
+        } else {
+            faults_.add("git ignores " + server::in_quotes(rest) +
+                        ", and can't restore it; to overwrite it, add --include-ignored");
+        }
+    }
+    git.add_doubt(faults_);
+    if (!kept.empty()) {
+        complain("kept what git ignores: " + listed_paths(kept));
+    }
+    kept_.merge(kept);
 }
 
 server::Expected<> FolderExport::write(const FileChange& change) {
@@ -400,12 +409,12 @@ int FolderExport::run(std::string_view diff) {
     if (options_.prune) {
         find_pruned();
     }
+    if (options_.file.empty() && !options_.includes_ignored) {
+        spare_ignored_files(differing);
+    }
     check_emptiness();
     plan(differing);
     faults_.throw_if_any("no file was changed");
-    if (options_.file.empty()) {
-        warn_of_ignored_files();
-    }
     print_changes(session_, options_.prefix, folder_.path_of(""), changes_);
     print_or_throw(changes_.empty() ? "" : diff);
     if (!options_.dry_run) {

@@ -1,6 +1,7 @@
 // What `cairn sync` and `cairn export --dir` both take. Plain values, any thread.
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
 #include <string>
 #include <vector>
@@ -14,7 +15,10 @@ struct FolderOptions {
     bool prune = false;                 // also deletes what the other side lacks
     bool allow_empty = false;           // prunes even if that deletes everything
     bool dry_run = false;
-    bool validates = false;  // sync refuses broken syntax, instead of warning
+    // The files in which sync refuses broken syntax.
+    enum class Validation : std::uint8_t { none, changed, all };
+    Validation validation = Validation::changed;
+    bool includes_ignored = false;  // otherwise, what git ignores is left alone
     // sync reads settings from this file, and export writes them to it. `directory` is its parent.
     std::string file = {};
     bool uses_umask = false;  // or else only their owner can read the files that export creates

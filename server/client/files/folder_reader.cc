@@ -1,10 +1,13 @@
 #include "server/client/files/folder_reader.h"
 
 #include <algorithm>
+#include <deque>
 #include <filesystem>
+#include <iterator>
 #include <set>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include <strings.h>
 
@@ -28,11 +31,11 @@ class FolderReader {
     FolderReader(fs::path root, IgnoreRules& rules, Faults& faults)
         : root_(std::move(root)), rules_(rules), faults_(faults) {}
 
-    // `shown` is the path as the user knows it, `real` has no links, and `rest` is the path within
-    // the root, with a slash at its end unless it is empty.
-    void read_directory(const fs::path& shown, const fs::path& real, const std::string& rest);
+    // Finds the files. `shown` is the root as the user knows it. Returns the paths that git
+    // ignores.
+    std::set<std::string> find_files(const fs::path& shown, GitRules* git);
 
-    // The contents of the files that read_directory() has found.
+    // The contents of the files that find_files() has found.
     FolderFiles read_files();
 
     // Whether no Kubernetes volume was updated while it was read.
@@ -48,7 +51,19 @@ class FolderReader {
     static constexpr std::size_t entries_max = 1'000'000;
     const std::uint64_t bytes_max_ = std::min(std::uint64_t{2} << 30U, held_bytes_max());
 
-    void read_entry(const fs::path& shown, const fs::path& entry, const std::string& rest);
+    struct Directory {
+        fs::path real;  // it has no links
+        const Directory* parent = nullptr;
+    };
+    struct Entry {
+        fs::path shown;
+        std::string rest;  // the path within the root
+        const Directory* directory = nullptr;
+    };
+
+    // These add the entries of a folder to `next`. Its `rest` ends with a slash, or is empty.
+    void read_directory(const Entry& folder, const fs::path& real, std::vector<Entry>& next);
+    void read_entry(const Entry& found, std::vector<Entry>& next);
     void add_file(const fs::path& shown, const fs::path& real, const std::string& rest);
     void fault(const fs::path& shown, const std::string& reason) {
         faults_.add(server::printable(shown.string()) + ": " + reason);
@@ -59,18 +74,48 @@ class FolderReader {
     IgnoreRules& rules_;
     Faults& faults_;
     std::map<std::string, std::string> real_paths_;  // by the path within the folder
-    std::set<fs::path> open_directories_;
+    std::deque<Directory> directories_;
     std::map<fs::path, fs::path> volumes_;  // what each kubernetes_link pointed to
     std::size_t entries_ = 0;
     std::uintmax_t bytes_ = 0;
 };
 
-void FolderReader::read_directory(const fs::path& shown, const fs::path& real,
-                                  const std::string& rest) {
-    if (!open_directories_.insert(real).second) {
-        fault(shown, "is a link to a folder that contains it");
-        return;
+// It goes level by level, so that git runs once for each, and an ignored folder is never opened.
+std::set<std::string> FolderReader::find_files(const fs::path& shown, GitRules* git) {
+    std::set<std::string> ignored;
+    std::vector<Entry> next;
+    read_directory({shown, ""}, root_, next);
+    while (!next.empty() && !is_full()) {
+        const std::vector<Entry> level = std::exchange(next, {});
+        if (git != nullptr) {
+            std::vector<std::string> paths;
+            std::ranges::transform(level, std::back_inserter(paths), &Entry::rest);
+            ignored.merge(git->find_ignored(paths));
+        }
+        for (auto entry = level.begin(); entry != level.end() && !is_full(); ++entry) {
+            if (!ignored.contains(entry->rest)) {
+                read_entry(*entry, next);
+            }
+        }
     }
+    if (is_full()) {
+        fault(shown, "is too large; the limit is a million files or " +
+                         server::byte_size_text(bytes_max_) +
+                         ", and depends on the memory. Check that it is the right folder");
+    }
+    return ignored;
+}
+
+void FolderReader::read_directory(const Entry& folder, const fs::path& real,
+                                  std::vector<Entry>& next) {
+    const auto& [shown, rest, parent] = folder;
+    for (const Directory* above = parent; above != nullptr; above = above->parent) {
+        if (above->real == real) {
+            fault(shown, "is a link to a folder that contains it");
+            return;
+        }
+    }
+    const Directory& directory = directories_.emplace_back(Directory{real, parent});
     std::error_code error;
     const fs::path version = fs::read_symlink(real / kubernetes_link, error);
     const bool is_volume = !error;
@@ -92,19 +137,14 @@ void FolderReader::read_directory(const fs::path& shown, const fs::path& real,
     if (error) {
         fault(shown, error.message());
     }
-    for (auto name = names.begin(); name != names.end() && !is_full(); ++name) {
-        read_entry(shown / *name, real / *name, rest + *name);
-    }
-    open_directories_.erase(real);
-    if (rest.empty() && is_full()) {
-        fault(shown, "is too large; the limit is a million files or " +
-                         server::byte_size_text(bytes_max_) +
-                         ", and depends on the memory. Check that it is the right folder");
+    for (const std::string& name : names) {
+        next.push_back({shown / name, rest + name, &directory});
     }
 }
 
-void FolderReader::read_entry(const fs::path& shown, const fs::path& entry,
-                              const std::string& rest) {
+void FolderReader::read_entry(const Entry& found, std::vector<Entry>& next) {
+    const auto& [shown, rest, directory] = found;
+    const fs::path entry = directory->real / shown.filename();
     std::error_code error;
     const bool is_link = fs::is_symlink(entry, error);
     const fs::path real = is_link ? fs::canonical(entry, error) : entry;
@@ -121,7 +161,7 @@ void FolderReader::read_entry(const fs::path& shown, const fs::path& entry,
     } else if (rest.size() > fsm::any_name_bytes_max) {
         fault(shown, "the path is too long for a name");
     } else if (fs::is_directory(status)) {
-        read_directory(shown, real, rest + "/");
+        read_directory({shown, rest + "/", directory}, real, next);
     } else if (fs::is_regular_file(status)) {
         add_file(shown, real, rest);
     } else {
@@ -163,7 +203,8 @@ bool is_git_entry(std::string_view file_name) {
     return file_name.size() == 4 && ::strncasecmp(file_name.data(), ".git", 4) == 0;
 }
 
-FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, Faults& faults) {
+FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, GitRules* git,
+                        std::set<std::string>& ignored, Faults& faults) {
     constexpr int attempts_max = 3;
     std::error_code error;
     const fs::path root = fs::canonical(directory, error);
@@ -177,7 +218,7 @@ FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, Faults
     for (int attempt = 0; attempt < attempts_max; ++attempt) {
         Faults found = faults;
         FolderReader reader(root, rules, found);
-        reader.read_directory(directory, root, "");
+        ignored = reader.find_files(directory, git);
         FolderFiles files = reader.read_files();
         if (reader.is_consistent()) {
             faults = std::move(found);

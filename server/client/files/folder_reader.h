@@ -5,9 +5,11 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
+#include "server/client/files/git_ignored.h"
 #include "server/client/files/ignore_rules.h"
 #include "server/client/terminal/faults.h"
 
@@ -20,7 +22,9 @@ using FolderFiles = std::map<std::string, std::string>;
 bool is_git_entry(std::string_view file_name);
 
 // Leaves out what `rules` exclude, git's entries and the hidden ones of a Kubernetes volume. The
-// result is incomplete if `faults` got any. A folder that is too large isn't read.
-FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, Faults& faults);
+// result is incomplete if `faults` got any. A folder that is too large isn't read. Unless `git` is
+// null, it doesn't look into the paths that git ignores, and adds them to `ignored`.
+FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, GitRules* git,
+                        std::set<std::string>& ignored, Faults& faults);
 
 }  // namespace cairn::client

@@ -1,5 +1,6 @@
 #include "server/client/files/git_ignored.h"
 
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
@@ -64,6 +65,7 @@ bool read_captured(const Descriptor& file, std::string& bytes) {
 struct GitResult {
     std::set<std::string> paths;
     std::optional<std::string> fault;  // why `paths` may be incomplete; printable
+    bool lacks_rules = false;          // an ignore file can't be read
 };
 
 // In `input` and in git's output, each path ends with a NUL byte.
@@ -119,8 +121,18 @@ std::vector<std::string> lines_of_git_file(const fs::path& path) {
     return lines;
 }
 
-// Returns the patterns of the user's global ignore file and of .git/info/exclude. It understands
-// only plain settings, without includes or escapes.
+// Returns the value if the line sets this key. It understands only plain settings, without escapes.
+std::optional<std::string> git_setting(std::string line, std::string_view key) {
+    line.erase(0, line.find_first_not_of(" \t"));
+    if (::strncasecmp(line.c_str(), key.data(), key.size()) != 0) {
+        return std::nullopt;
+    }
+    line.erase(0, line.find_first_not_of(" \t=\"", key.size()));
+    line.erase(line.find_last_not_of(" \t\"") + 1);
+    return line;
+}
+
+// Returns the patterns of the user's global ignore file and of .git/info/exclude.
 std::vector<std::string> patterns_outside(const fs::path& work_tree) {
     const auto variable = [](const char* name, const fs::path& otherwise) {
         const char* const value = ::secure_getenv(name);
@@ -132,13 +144,9 @@ std::vector<std::string> patterns_outside(const fs::path& work_tree) {
     for (const fs::path& settings :
          {folder / "config", variable("GIT_CONFIG_GLOBAL", home / ".gitconfig"),
           work_tree / ".git/config"}) {
-        for (std::string& line : lines_of_git_file(settings)) {
-            constexpr char key[] = "excludesfile";
-            line.erase(0, line.find_first_not_of(" \t"));
-            if (::strncasecmp(line.c_str(), key, sizeof(key) - 1) == 0) {
-                line.erase(0, line.find_first_not_of(" \t=\"", sizeof(key) - 1));
-                line.erase(line.find_last_not_of(" \t\"") + 1);
-                global = line.starts_with("~/") ? home / line.substr(2) : work_tree / line;
+        for (const std::string& line : lines_of_git_file(settings)) {
+            if (const std::optional<std::string> path = git_setting(line, "excludesfile")) {
+                global = path->starts_with("~/") ? home / path->substr(2) : work_tree / *path;
             }
         }
     }
@@ -176,28 +184,52 @@ GitResult match_ignore_rules(const fs::path& tree, const TreePaths& paths) {
             result.paths.insert("./" + path);
         }
     }
-    if (!result.fault && !unreadable.empty()) {
-        result.fault = "a .gitignore can't be read";
-    }
+    result.lacks_rules = !unreadable.empty();
     return result;
+}
+
+// Returns the paths that a .gitmodules file declares.
+std::vector<std::string> declared_submodules(const fs::path& folder) {
+    std::vector<std::string> paths;
+    for (const std::string& line : lines_of_git_file(folder / ".gitmodules")) {
+        if (const std::optional<std::string> path = git_setting(line, "path")) {
+            paths.push_back(*path);
+        }
+    }
+    return paths;
 }
 
 }  // namespace
 
-std::set<std::string> ignored_by_git(const std::string& directory,
-                                     const std::vector<std::string>& paths) {
+GitRules::GitRules(const std::string& directory) {
+    std::error_code error;  // a folder that doesn't exist has no files
+    root_ = fs::canonical(directory, error);
+    top_ = error ? root_ : work_tree_of(root_).value_or(root_);
+}
+
+const GitRules::Tracked& GitRules::tracked_in(const fs::path& tree) {
+    const auto [entry, is_new] = tracked_.try_emplace(tree);
+    if (is_new && is_work_tree(tree)) {
+        GitResult listed = run_git(tree, {"ls-files", "-z"});
+        entry->second = {std::move(listed.paths), std::move(listed.fault)};
+    }
+    return entry->second;
+}
+
+std::set<std::string> GitRules::find_ignored(const std::vector<std::string>& paths) {
+    if (root_.empty()) {
+        return {};
+    }
     std::error_code error;
-    const fs::path root = fs::canonical(directory, error);
-    const fs::path top = work_tree_of(root).value_or(root);
     std::map<fs::path, TreePaths> by_tree;
     const auto add = [&](const fs::path& path, const fs::path& below, const std::string& rest) {
-        if (const auto tree = work_tree_of(below.parent_path(), top); tree && *tree != below) {
+        if (const auto tree = work_tree_of(below.parent_path(), top_); tree && *tree != below) {
             by_tree[*tree].emplace(path.lexically_relative(*tree).native(), rest);
         }
     };
     for (const std::string& rest : paths) {
         // git takes no path that leads through a link, so each link on the way counts separately.
-        fs::path real = root;
+        fs::path real = root_;
         for (const fs::path& part : fs::path(rest)) {
             real /= part;
             if (fs::is_symlink(real, error)) {
@@ -211,30 +243,92 @@ std::set<std::string> ignored_by_git(const std::string& directory,
         add(real, real, rest);
     }
     std::set<std::string> ignored;
-    for (bool has_warned = false; !by_tree.empty();) {
+    while (!by_tree.empty()) {
         // A nested work tree sorts after the one around it, to which it passes its paths on.
         const auto node = by_tree.extract(std::prev(by_tree.end()));
         const fs::path& tree = node.key();
         const GitResult matched = match_ignore_rules(tree, node.mapped());
-        const GitResult tracked =
-            is_work_tree(tree) ? run_git(tree, {"ls-files", "-z"}) : GitResult();
-        const std::optional<std::string>& fault = matched.fault ? matched.fault : tracked.fault;
-        if (fault && !std::exchange(has_warned, true)) {
-            complain("warning: can't check all ignore rules in " +
-                     server::printable(tree.native()) + " (" + *fault +
-                     "), so ignored files may go unnoticed");
+        if (matched.lacks_rules) {
+            doubt_ = "a .gitignore in " + server::printable(tree.native()) + " can't be read";
         }
         for (const auto& [path, rest] : node.mapped()) {
-            const bool is_tracked = tracked.paths.contains(path);
-            if (!is_tracked && matched.paths.contains("./" + path)) {
+            const bool is_matched = matched.paths.contains("./" + path);
+            if (!is_matched && tree == top_) {
+                continue;
+            }
+            const auto& [tracked, fault] = tracked_in(tree);
+            const auto below = tracked.lower_bound(path + '/');
+            const bool is_tracked = tracked.contains(path) ||
+                                    (below != tracked.end() && below->starts_with(path + '/'));
+            if (!is_tracked && is_matched) {
                 ignored.insert(rest);
-            } else if (tree != top) {
+                if (fault && !doubt_) {
+                    doubt_ = "can't tell whether git tracks " + server::in_quotes(rest) +
+                             ", which matches an ignore rule (" + *fault + ")";
+                }
+            } else if (tree != top_) {
                 // A tracked file is ignored only if its whole repository is.
                 add(is_tracked ? tree : tree / path, tree, rest);
             }
         }
     }
     return ignored;
+}
+
+// A pattern such as dist/* leaves the folder itself alone, and often a file that keeps it in git.
+bool GitRules::ignores_whole_folder() {
+    const std::optional<std::string> earlier_doubt = doubt_;
+    std::vector<std::string> names{"a name that no rule spells"};
+    bool ignores_all = !find_ignored(names).empty();
+    std::error_code error;  // the caller reports a folder that can't be read
+    for (fs::directory_iterator entry(root_, error);
+         ignores_all && !error && entry != fs::directory_iterator(); entry.increment(error)) {
+        const std::string name = entry->path().filename();
+        if (name != ".gitignore" && name != ".gitkeep" && name != ".keep") {
+            names.push_back(name);
+        }
+    }
+    ignores_all = ignores_all && find_ignored(names).size() == names.size();
+    doubt_ = earlier_doubt;
+    return ignores_all;
+}
+
+void GitRules::add_doubt(Faults& faults) const {
+    if (doubt_) {
+        faults.add(*doubt_ + "; fix that, or decide with --exclude and --include-ignored");
+    }
+}
+
+std::set<std::string> ignored_by_git(const std::string& directory,
+                                     const std::vector<std::string>& paths) {
+    return GitRules(directory).find_ignored(paths);
+}
+
+// It doesn't ask git, because an archive of a repository lacks its submodules too.
+std::set<std::string> find_missing_submodules(const std::string& directory,
+                                              const std::vector<std::string>& paths) {
+    std::error_code error;
+    const fs::path root = fs::canonical(directory, error);
+    const fs::path top = work_tree_of(root).value_or(root);
+    std::set<fs::path> folders;  // from the top to each path
+    for (const std::string& rest : paths) {
+        for (fs::path folder = root / rest; folder != top && folder != folder.root_path();) {
+            folder = folder.parent_path();
+            if (!folders.insert(folder).second) {
+                break;
+            }
+        }
+    }
+    std::set<std::string> missing;
+    for (const fs::path& folder : folders) {
+        for (const std::string& declared : declared_submodules(folder)) {
+            const fs::path module = folder / declared;
+            if (folders.contains(module) && (fs::is_empty(module, error) || error)) {
+                missing.insert(module.lexically_relative(root));
+            }
+        }
+    }
+    return missing;
 }
 
 std::string listed_paths(const std::set<std::string>& paths) {

@@ -186,8 +186,8 @@ const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder)
         if (const auto fault = pattern_fault(line); fault && file_name_ == ignore_file_name &&
                                                     !line.starts_with('#') &&
                                                     !without_trailing_spaces(line).empty()) {
-            complain("warning: " + server::printable(path) + ": " + server::in_quotes(line) +
-                     " can't match: " + *fault);
+            faults_.add(server::printable(path) + ": " + server::in_quotes(line) +
+                        " can't match: " + *fault);
         }
     }
     return patterns;

@@ -21,8 +21,8 @@ std::optional<std::string> pattern_fault(std::string_view line);
 class IgnoreRules {
  public:
     // Each folder can have a file `file_name` with patterns for what is below it. `patterns`
-    // override them. `faults` gets the files that can't be read. A line of a .cairnignore that
-    // can't match gets a warning.
+    // override them. `faults` gets the files that can't be read, and the lines of a
+    // .cairnignore that can't match.
     IgnoreRules(std::string directory, std::string_view file_name,
                 const std::vector<std::string>& patterns, Faults& faults);
 

@@ -73,45 +73,60 @@ std::size_t count_extra(const std::string& prefix, const FolderFiles& files,
     return extra.size();
 }
 
-// Returns the paths whose content isn't shown. Such files often hold secrets that were never meant
-// to leave the machine.
-std::set<std::string> find_ignored_by_git(const FolderOptions& options, const FolderFiles& files,
-                                          const SyncedValues& candidates) {
-    std::vector<std::string> paths;
-    paths.reserve(files.size());
-    for (const auto& [rest, bytes] : files) {
-        paths.push_back(rest);
-    }
-    for (const auto& [rest, value] : candidates) {
-        if (value.bytes == nullptr && !path_fault(rest)) {
-            paths.push_back(rest);
-        }
-    }
-    const std::set<std::string> ignored = ignored_by_git(options.directory, paths);
-    std::set<std::string> sent = ignored;
-    std::erase_if(sent, [&](const std::string& rest) { return !files.contains(rest); });
-    if (!sent.empty()) {
-        complain(
-            "warning: git ignores " + listed_paths(sent) +
-            ", but sync doesn't; to leave files out, list them in .cairnignore or use --exclude");
-    }
-    return ignored;
-}
-
-void hide_secret_files(const FolderOptions& options, const FolderFiles& files,
-                       const SyncedValues& candidates, bool shows_values, PlannedChanges& changes) {
+// Files that git ignores often hold secrets that were never meant to leave the machine.
+void hide_secret_files(const FolderOptions& options, const SyncedValues& candidates,
+                       PlannedChanges& changes) {
     const std::string name = std::filesystem::path(options.file).filename();
     if (options.file.empty()) {
-        changes.hides_content = [&options,
-                                 ignored = find_ignored_by_git(options, files, candidates)](
+        std::vector<std::string> paths;
+        for (const auto& [rest, value] : candidates) {
+            if (!path_fault(rest)) {
+                paths.push_back(rest);
+            }
+        }
+        changes.hides_content = [&options, ignored = ignored_by_git(options.directory, paths)](
                                     const std::string& whole_name) {
             return whole_name.starts_with(options.prefix) &&
                    ignored.contains(whole_name.substr(options.prefix.size()));
         };
-    } else if (shows_values && options.file != "-" && !candidates.empty() &&
-               !ignored_by_git(options.directory, {name}).empty()) {
+    } else if (options.file != "-" && !ignored_by_git(options.directory, {name}).empty()) {
         complain("git ignores " + server::in_quotes(name) + ", so its values aren't shown");
         changes.hides_content = [](const std::string& /*whole_name*/) { return true; };
+    }
+}
+
+// Returns the paths of the values that have no file.
+std::vector<std::string> extra_paths(const FolderFiles& files, const StoredValues& values) {
+    std::vector<std::string> paths;
+    for (const auto& [rest, value] : values) {
+        if (!files.contains(rest) && !path_fault(rest)) {
+            paths.push_back(rest);
+        }
+    }
+    return paths;
+}
+
+// Takes the values out that git would ignore as files, and names them with the ignored files.
+void leave_out_ignored(GitRules& git, const std::set<std::string>& ignored,
+                       const FolderFiles& files, StoredValues& values) {
+    const std::set<std::string> stored = git.find_ignored(extra_paths(files, values));
+    std::erase_if(values, [&](const auto& value) { return stored.contains(value.first); });
+    if (!ignored.empty()) {
+        complain("left out what git ignores: " + listed_paths(ignored));
+    }
+    if (!stored.empty()) {
+        complain("kept the values whose paths git ignores: " + listed_paths(stored) +
+                 "; to remove one, use cairn delete");
+    }
+}
+
+void check_submodules(const FolderOptions& options, const FolderFiles& files,
+                      const StoredValues& values, Faults& faults) {
+    for (const std::string& path :
+         find_missing_submodules(options.directory, extra_paths(files, values))) {
+        faults.add("the submodule " + server::in_quotes(path) +
+                   " isn't checked out, so --prune would delete its values; run git submodule "
+                   "update --init, or use --exclude");
     }
 }
 
@@ -173,26 +188,27 @@ void match_settings(const StoredValues& values, bool is_dry_run, FileSettings& s
     }
 }
 
-// Throws if --validate refuses the folder. Without it, only changed files get a warning.
 void check_folder_syntax(const FolderOptions& options, const FolderFiles& files,
                          const StoredValues& values) {
+    using enum FolderOptions::Validation;
     Faults faults;
     for (const auto& [rest, bytes] : files) {
         const auto stored = values.find(rest);
-        const std::string_view previous =
-            stored == values.end() ? std::string_view() : stored->second.bytes;
-        if (!options.validates && stored != values.end() && previous == bytes) {
+        const bool is_changed = stored == values.end() || stored->second.bytes != bytes;
+        if (options.validation == none || (options.validation == changed && !is_changed)) {
             continue;
         }
-        if (const auto error = find_syntax_error(options.prefix + rest, bytes, previous)) {
-            faults.add((options.validates ? "" : "warning: ") + *error);
+        // In a file of settings, a list that becomes a string is no broken JSON.
+        const std::string name = options.prefix + rest;
+        const bool compares =
+            stored != values.end() &&
+            (options.file.empty() || options.validation == all || may_break_flag(name, bytes));
+        if (const auto error = find_syntax_error(
+                name, bytes, compares ? std::string_view(stored->second.bytes) : "")) {
+            faults.add(*error);
         }
     }
-    if (options.validates) {
-        faults.throw_if_any("nothing was changed");
-    } else if (!faults.empty()) {
-        faults.report("to refuse such files, add --validate");
-    }
+    faults.throw_if_any("nothing was changed; to store such content, add --no-validate");
 }
 
 // With `may_prune_all`, the folder has no value that is hidden from the sync.
@@ -205,7 +221,9 @@ int apply_sync(const FolderOptions& options, const FileSettings& settings,
     }
     const SyncedValues candidates = find_candidates(files, stored.values, options.prune);
     PlannedChanges changes(session);
-    hide_secret_files(options, settings.values, candidates, session.shows_values, changes);
+    if (session.shows_values && !candidates.empty()) {
+        hide_secret_files(options, candidates, changes);
+    }
     Untouched& untouched = changes.totals.untouched;
     untouched.equal = static_cast<std::size_t>(std::ranges::count_if(
         files, [&](const auto& file) { return !candidates.contains(file.first); }));
@@ -235,8 +253,13 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
     Faults rule_faults;
     IgnoreRules rules(options.root(), ignore_file_name, options.excluded, rule_faults);
     FolderFiles& files = settings.values;
+    GitRules git(options.directory);
+    const bool follows_git =
+        options.file.empty() && !options.includes_ignored && !git.ignores_whole_folder();
+    std::set<std::string> ignored;
     if (options.file.empty()) {
-        files = read_folder(options.directory, rules, faults);
+        files =
+            read_folder(options.directory, rules, follows_git ? &git : nullptr, ignored, faults);
     }
     for (const auto& [rest, bytes] : files) {
         if (options.prefix.empty() && rest.empty()) {
@@ -249,8 +272,15 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
     StoredFolder stored = read_stored_folder({options.prefix}, session);
     StoredValues& values = stored.values;
     check_exclusions(options, rules, values, files);
-    const std::size_t excluded_count = std::erase_if(
-        values, [&](const auto& value) { return rules.excludes(value.first, false); });
+    const std::size_t stored_count = values.size();
+    std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
+    if (follows_git) {
+        leave_out_ignored(git, ignored, files, values);
+        git.add_doubt(rule_faults);
+    }
+    if (options.file.empty() && options.prune) {
+        check_submodules(options, files, values, rule_faults);
+    }
     if (!options.file.empty()) {
         std::erase_if(files, [&](const auto& each) { return rules.excludes(each.first, false); });
         match_settings(values, options.dry_run, settings);
@@ -264,8 +294,8 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
                       "--allow-empty");
     }
     check_folder_syntax(options, files, values);
-    return apply_sync(options, settings, stored, excluded_count == 0 && !stored.has_markers,
-                      writing, session);
+    return apply_sync(options, settings, stored,
+                      values.size() == stored_count && !stored.has_markers, writing, session);
 }
 
 }  // namespace cairn::client

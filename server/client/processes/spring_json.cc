@@ -115,13 +115,12 @@ std::string json_of_properties(const SpringProperties& properties) {
 }  // namespace
 
 void add_spring_json(const ValuesByRest& values, const std::vector<std::string>& command,
-                     std::size_t bytes_max, Variables& variables) {
+                     std::size_t bytes_max, Variables& variables, Faults& faults) {
     SpringProperties exact = inexact_properties(values, variables);
-    const auto warn = [&exact](const std::string& cause) {
+    const auto refuse = [&](const std::string& cause) {
         if (!exact.empty()) {
-            complain(
-                "warning: Spring may miss the keys of a map, because SPRING_APPLICATION_JSON " +
-                cause + "; use cairn export --output");
+            faults.add("Spring may miss the keys of a map, because SPRING_APPLICATION_JSON " +
+                       cause + "; use cairn export --output");
         }
     };
     std::string given_text = final_variable(variables, spring_json_name);
@@ -129,7 +128,7 @@ void add_spring_json(const ValuesByRest& values, const std::vector<std::string>&
     Document document;
     if (parse_document(Syntax::json, given_text, &document) ||
         document.root()->kind != DocumentNode::Kind::table) {
-        warn("is set, but is not a JSON object");
+        refuse("is set, but is not a JSON object");
         return;
     }
     SpringProperties given;
@@ -152,7 +151,7 @@ void add_spring_json(const ValuesByRest& values, const std::vector<std::string>&
     text += json_of_properties(exact).substr(1);
     constexpr std::size_t overhead_bytes = 64;  // the name, and its pointer
     if (text.size() + overhead_bytes > bytes_max) {
-        warn("would be too large");
+        refuse("would be too large");
     } else {
         variables[spring_json_name] = std::move(text);
     }

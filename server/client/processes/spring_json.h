@@ -11,10 +11,10 @@
 
 namespace cairn::client {
 
-// Adds that variable to those that `values` have given, or prints a warning if it would take more
+// Adds that variable to those that `values` have given, or a fault if it would take more
 // than `bytes_max`. What overrides a plain variable still does: the user's own JSON, and a system
 // property that `command` or Java's variables set.
 void add_spring_json(const ValuesByRest& values, const std::vector<std::string>& command,
-                     std::size_t bytes_max, Variables& variables);
+                     std::size_t bytes_max, Variables& variables, Faults& faults);
 
 }  // namespace cairn::client

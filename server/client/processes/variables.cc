@@ -279,7 +279,7 @@ Variables make_variables(const VariableOptions& options, const std::vector<Value
                    ", and this system allows " + server::byte_size_text(limit));
     } else if (options.style == VariableStyle::spring && faults.empty()) {
         add_spring_json(maker.used(), options.command, std::min(limit - bytes, variable_bytes_max),
-                        variables);
+                        variables, faults);
     }
     return variables;
 }

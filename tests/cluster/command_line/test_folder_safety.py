@@ -188,13 +188,16 @@ def test_patterns_mean_what_they_mean_to_git(cluster, name, directory):
     for number, lines in enumerate(rounds):
         end = choose.choice(("\n", "\r\n"))
         for folder, own in zip(("", "x/"), lines):
-            text = (choose.choice(("", "\ufeff")) + end.join(own) + end).encode()
-            fill(f"{directory}/{number}", {f"{folder}.gitignore": text, f"{folder}.cairnignore": text})
+            start = choose.choice(("", "\ufeff"))
+            # Cairn refuses these, so git must match nothing with them.
+            valid = [line for line in own if line.removeprefix("!") not in ("[f", "b\\", "x//b", "/") and line != "!"]
+            fill(f"{directory}/{number}", {f"{folder}{file}": (start + end.join(each) + end).encode()
+                                           for file, each in ((".gitignore", own), (".cairnignore", valid))})
     paths = {f"{number}/{path}" for number in range(len(rounds)) for path in paths}
     fill(directory, dict.fromkeys(paths, b""))
     git(directory, "init", "-q")
     ignored = git(directory, "check-ignore", "-z", "--stdin", stdin="".join(f"{path}\0" for path in paths).encode())
-    result = cairn(ports, "sync", directory, name, "--dry-run", "--keys-only", "--exclude", ".gitignore")
+    result = cairn(ports, "sync", directory, name, "--dry-run", "--keys-only", "--exclude", ".gitignore", "--include-ignored")
     listed = {line.removeprefix(f"create {name}/") for line in result.stdout.decode().splitlines()[:-1]}
     wrong = listed ^ (paths - set(ignored.decode().split("\0")))
     assert result.returncode == 4, result.stderr
@@ -212,38 +215,6 @@ def test_excluded_names_are_left_alone(cluster, name, directory):
         "a": "1", "env.local": "theirs", "cache/y": "theirs", "old.tmp": "theirs"}
     assert b"2 excluded" in done(cairn(ports, "export", name, "--dir", directory, "--prune"))
     assert files_in(directory) == {**files, "old.tmp": b"theirs"}
-
-
-def test_what_git_ignores_is_not_printed(cluster, name, directory):
-    client, ports = prepare(cluster)
-    fill(directory, {".gitignore": b"*.local\n", "conf/.env.local": b"hunter2", "conf/tracked.local": b"shown"})
-    os.symlink(".env.local", f"{directory}/conf/link")
-    git(directory, "init", "-q")
-    git(directory, "add", "-f", "conf/tracked.local")
-    put_all(client, name, {"old.local": "hunter2"})
-    sync = ("sync", f"{directory}/conf", name, "--prune", "--diff")
-    without_git = cairn(ports, *sync, "--dry-run", environment={"PATH": "/none"})
-    result = cairn(ports, *sync)
-    for each in (without_git, result):
-        assert b'git ignores ".env.local", "link"' in each.stderr and b"hunter2" not in each.stdout + each.stderr, each
-    assert result.returncode == 0 and b"+ shown" in result.stdout and b"tracked" not in result.stderr, result
-
-
-def test_export_names_the_files_that_git_cannot_restore(cluster, name, directory):
-    client, ports = prepare(cluster)
-    files = {".env": b"hunter2", "db.env": b"hunter2", "same.env": b"x", "plain": b"x"}
-    out = fill(f"{directory}/conf", files)
-    fill(directory, {".gitignore": b"*.env\n"})
-    git(directory, "init", "-q")
-    put_all(client, name, {"db.env": "new", "same.env": "x", "new.env": "x"})
-    export = ("export", name, "--dir", out, "--prune")
-    done(cairn(ports, *export, "--exclude", "*.env", "--exclude", "plain"))
-    assert files_in(out) == files
-    for more, status in ((("--dry-run",), 4), ((), 0)):
-        result = cairn(ports, *export, *more)
-        refused(result, 'ignores ".env", which export deletes', 'ignores "db.env", which export overwrites', status=status)
-        assert b"hunter2" not in result.stdout + result.stderr, result
-    refused(cairn(ports, "export", name, "--exclude", "a"), "--dir", status=2)
 
 
 def test_exclusions_that_miss_their_files(cluster, name, directory):
@@ -264,12 +235,12 @@ def test_exclusions_that_miss_their_files(cluster, name, directory):
                              endpoints(*ports)], cwd=directory, env=harness.clean_environment(),
                             capture_output=True, check=False)
     refused(inside, "--exclude /t.pem", status=2)
-    refused(cairn(ports, *sync, "--dry-run", "--exclude", f"{directory}/later"), "warning", "--exclude /later", status=4)
+    refused(cairn(ports, *sync, "--dry-run", "--exclude", f"{directory}/later"), "--exclude /later", status=2)
     for encoding in ("utf-16", "utf-16-be"):
         fill(directory, {".cairnignore": "s.key\n".encode(encoding)})
         refused(cairn(ports, *sync), "save it as UTF-8")
     fill(directory, {".cairnignore": b"./s.key\n"})
-    refused(cairn(ports, *sync, "--dry-run"), "warning", "leave out ./", status=4)
+    refused(cairn(ports, *sync, "--dry-run"), "leave out ./", "nothing was changed")
     assert not stored(ports, name)
     fill(directory, {".cairnignore": b"# comment\n\n"})
     done(cairn(ports, *sync, *(f"--exclude={each}" for each in ("/s.key", r"a\[1]", "none", "x,y", "/no/ne", "!other"))))

@@ -36,13 +36,13 @@ def test_nested_repositories_hide_no_ignore_rule(cluster: harness.Cluster, name:
         git submodule add ./sub; git submodule add ./gone; rm -rf gone/.git gone/tracked.key
         printf '*.key\\nvault/\\n' > .gitignore; echo own > nested/.git/info/exclude
         echo hunter2 | tee sub/.env sub/new.key nested/own gone/.env vault/tracked.key""")
-    listed = '".env", "gone/.env", "nested/own", "sub/.env", "sub/new.key", "vault/tracked.key", but'
+    listed = 'ignores: ".env", "gone/.env", "nested/own", "sub/.env", "sub/new.key", "vault"\n'
     for more in ({}, {"GIT_DIR": f"{directory}/top/sub/.git"}, {"GIT_LITERAL_PATHSPECS": "1"}):
         result = cairn(cluster, "sync", f"{directory}/top", name, "--dry-run", "--diff", **user, **more)
-        assert listed in result.stderr and "can't check" not in result.stderr, result
+        assert listed in result.stderr and "can't tell" not in result.stderr, result
         # A tracked file has a diff, which is masked because of its name.
         assert "hunter2" not in result.stdout and "sub/tracked.key\n  + •" in result.stdout, result
-        assert "vault/tracked.key\n  +" not in result.stdout and "new.key\n  +" not in result.stdout, result
+        assert "vault/tracked" not in result.stdout and "new.key" not in result.stdout, result
     above = cairn(cluster, "sync", directory, name, "--dry-run", "--diff", **user)
     assert '"top/.env"' in above.stderr and "hunter2" not in above.stdout, above
 
@@ -53,9 +53,11 @@ def test_a_failure_of_git_is_reported(cluster: harness.Cluster, name: str, direc
             ("rm -rf .git; echo 'gitdir: ../moved' > .git", {}))):
         home = f"{directory}/{number}"
         os.mkdir(home)
-        result = cairn(cluster, "sync", f"{home}/top", f"{name}/{number}", "--diff", **make_repository(home, script), **more)
-        assert "can't check all ignore rules" in result.stderr and 'git ignores ".env"' in result.stderr, result
-        assert result.returncode == 0 and "hunter2" not in result.stdout and "+ shown" in result.stdout, result
+        words, user = ("sync", f"{home}/top", f"{name}/{number}", "--diff"), make_repository(home, script)
+        result = cairn(cluster, *words, **user, **more)
+        assert result.returncode == 1 and 'whether git tracks ".env"' in result.stderr and not result.stdout, result
+        result = cairn(cluster, *words, "--exclude", ".env", **user, **more)
+        assert (result.returncode, result.stderr) == (0, "") and "+ shown" in result.stdout, result
 
 
 def test_export_to_a_file_system_that_does_not_count(cluster: harness.Cluster, name: str, directory: str) -> None:

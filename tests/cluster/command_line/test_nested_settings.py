@@ -109,8 +109,14 @@ def test_broken_syntax_warns_or_is_refused(cluster, directory, name):
             refused = cairn(ports, *command, "--validate", environment=editor)
             assert refused.returncode == 1 and b": line 2: " in refused.stderr, refused
             assert client.get(f"{name}/").json == before
-            warned = cairn(ports, *command, environment=editor)
-            assert warned.returncode == 0 and b"warning" in warned.stderr and b": line 2: " in warned.stderr, warned
+            usual = cairn(ports, *command, environment=editor)
+            is_sync = command[0] == "sync"
+            assert (usual.returncode, b"warning" in usual.stderr) == ((1, False) if is_sync else (0, True)), usual
+            assert b": line 2: " in usual.stderr, usual
+            if is_sync:
+                assert client.get(f"{name}/").json == before
+                done(cairn(ports, *command, "--no-validate"))
+                done(cairn(ports, *command))
             assert client.get(value).json["value"] == text
     assert b"hunter2" not in cairn(ports, "set", f"{name}.json", '{"password":"hunter2').stderr
 

@@ -49,7 +49,9 @@ def test_values_stay_data(cluster, name, directory):
         assert done(cairn(ports, "run", name, *more, "--", "cat", stdin=b"input")) == b"input"
         assert cairn(ports, "run", name, *more, "--", "sh", "-c", "exit 42").returncode == 42
         refused(cairn(ports, "run", name, *more, "--", "no-such-program"), "can't run no-such-program", status=127)
-        refused(cairn(ports, "run", f"{name}/none", *more, "--", "true"), "no values under", status=0)
+        refused(cairn(ports, "run", f"{name}/none", *more, "--", "true"), "no values under", "--allow-empty", status=125)
+        done(cairn(ports, "run", f"{name}/none", "--allow-empty", *more, "--", "true"))
+        refused(cairn(ports, "run", name, "--defaults", f"{name}/none", *more, "--", "true"), f"{name}/none", status=125)
     assert not os.listdir(directory)
     refused(cairn(ports, "run", name, "echo", "--timeout", "5s"), "--timeout: follows COMMAND", status=2)
     with started(ports, "run", name, "--", "sh", "-c", "echo $$") as process:
@@ -213,6 +215,27 @@ def test_folders_are_read_at_one_moment_and_again_after_a_failure(cluster, name)
         process.terminate()
         assert process.wait() == 7
         ends.set()
+
+
+def test_a_renamed_folder_restarts_nothing(cluster, name):
+    _, ports = prepare(cluster)
+    transact(ports, name, **{"own/host": "a", "all/port": "1"})
+    with started(ports, "run", f"{name}/own", "--defaults", f"{name}/all", "--restart", "--", "sh", "-c", SERVICE) as process:
+        assert process.stdout.readline() == "a:1\n"
+        for folder in ("own", "all"):
+            done(cairn(ports, "rename", f"{name}/{folder}/", f"{name}/away/"))
+            assert f'no values under "{name}/{folder}/"' in process.stderr.readline()
+            assert "keeps its last valid environment" in process.stderr.readline()
+            done(cairn(ports, "rename", f"{name}/away/", f"{name}/{folder}/"))
+        transact(ports, name, **{"own/host": "b"})
+        assert process.stdout.readline() == "b:1\n"
+
+
+def test_spring_gets_all_keys_of_its_maps_or_does_not_start(cluster, name):
+    _, ports = prepare(cluster)
+    transact(ports, name, **{"eureka/defaultZone": "x"})
+    result = cairn(ports, "run", name, "--style", "spring", "--", "true", environment={"SPRING_APPLICATION_JSON": "[1"})
+    refused(result, "is not a JSON object", "not started", status=125)
 
 
 def test_the_command_outlasts_its_token(make_cluster):

@@ -1,0 +1,100 @@
+"""sync and export --dir leave alone what git ignores, and what a checkout lacks."""
+import os
+import pathlib
+import subprocess
+
+import cluster as harness
+import plans
+from commands import cairn, done
+from folders import files_in, fill, prepare, refused
+
+AUTHOR = ("-c", "user.name=a", "-c", "user.email=a@example.com", "-c", "protocol.file.allow=always")
+
+
+def git(directory, *words):
+    environment = {**os.environ, "GIT_CONFIG_GLOBAL": "/dev/null", "XDG_CONFIG_HOME": "/dev/null"}
+    subprocess.run(["git", "-C", directory, *AUTHOR, *words], capture_output=True, check=True, env=environment)
+
+
+def repository(directory, files):
+    git(fill(directory, files), "init", "-q")
+    return pathlib.Path(directory)
+
+
+@harness.quick
+def test_sync_leaves_out_what_git_ignores(cluster, name, directory):
+    client, ports = prepare(cluster)
+    top = repository(directory, {".gitignore": b"*.local\ncache/\nlogs/\n", "conf/.env.local": b"hunter2", "conf/a": b"1",
+                                 "conf/tracked.local": b"shown", "conf/logs/kept": b"2", "conf/logs/new": b"hunter2",
+                                 "conf/cache/broken.json": b"{"})
+    (top / "conf/link").symlink_to(".env.local")
+    os.mkfifo(top / "conf/cache/pipe")
+    git(top, "add", "-f", "conf/tracked.local", "conf/logs/kept")
+    plans.write(client, {f"{name}/old.local": "hunter2", f"{name}/gone": ""})
+    sync = ("sync", top / "conf", name, "--prune", "--diff")
+    result = cairn(ports, *sync)
+    refused(result, 'git ignores: ".env.local", "cache", "link", "logs/new"', 'git ignores: "old.local"', status=0)
+    assert plans.contents(client, f"{name}/") == {
+        "a": "1", "tracked.local": "shown", "logs/kept": "2", "old.local": "hunter2"}
+    assert cairn(ports, *sync, "--dry-run").returncode == 0
+    shown = done(cairn(ports, *sync, "--include-ignored", "--exclude", "cache"))
+    assert b"hunter2" not in shown and set(plans.contents(client, f"{name}/")) == {
+        "a", "tracked.local", "logs/kept", "logs/new", ".env.local", "link"}
+
+
+def test_a_folder_that_is_ignored_as_a_whole_is_synced_and_exported(cluster, name, directory):
+    client, ports = prepare(cluster)
+    for number, files in enumerate(({".gitignore": b"dist/\n"}, {".gitignore": b"dist/*\n!.gitkeep\n", "dist/.gitkeep": b""},
+                                    {"dist/.gitignore": b"*\n"})):
+        top, folder = repository(f"{directory}/{number}", {**files, "dist/a/b": b"1", "dist/c": b"2"}), f"{name}/{number}/"
+        done(cairn(ports, "sync", top / "dist", folder))
+        assert {"a/b", "c"} <= plans.contents(client, folder).keys()
+        plans.write(client, {folder + "a/b": "new", folder + "c": None})
+        done(cairn(ports, "export", folder, "--dir", top / "dist", "--prune"))
+        assert (top / "dist/a/b").read_text() == "new" and not (top / "dist/c").exists()
+
+
+def test_a_folder_of_secrets_is_no_build_output(cluster, name, directory):
+    client, ports = prepare(cluster)
+    for number, (files, synced) in enumerate((({".gitignore": b".env\n"}, set()),
+                                              ({".gitignore": b"*\n!*/\n!*.yaml\n", "conf/a.yaml": b"a: 1"}, {"a.yaml"}))):
+        top = repository(f"{directory}/{number}", {**files, "conf/.env": b"hunter2"})
+        refused(cairn(ports, "sync", top / "conf", f"{name}/{number}"), 'ignores: ".env"', status=0)
+        assert plans.contents(client, f"{name}/{number}/").keys() == synced
+
+
+def test_export_keeps_the_files_that_git_cannot_restore(cluster, name, directory):
+    client, ports = prepare(cluster)
+    files = {"private.key": b"hunter2", "keys/only.key": b"hunter2", "db.key": b"hunter2", "same.key": b"x", "plain": b"x"}
+    out = repository(directory, {".gitignore": b"*.key\n", **{f"conf/{rest}": files[rest] for rest in files}}) / "conf"
+    plans.write(client, {f"{name}/db.key": "new", f"{name}/same.key": "x", f"{name}/new.key": "x"})
+    export = ("export", name, "--dir", out, "--prune")
+    for more in (("--dry-run",), ()):
+        refused(cairn(ports, *export, *more), 'git ignores "db.key"', "--include-ignored", "no file was changed")
+    assert files_in(out) == files
+    refused(cairn(ports, *export, "--exclude", "db.key"), 'ignores: "keys/only.key", "private.key"', status=0)
+    assert files_in(out).keys() == files.keys() - {"plain"} | {"new.key"}
+    done(cairn(ports, *export, "--include-ignored"))
+    assert files_in(out) == {"db.key": b"new", "same.key": b"x", "new.key": b"x"}
+
+
+def test_prune_refuses_a_submodule_that_is_not_checked_out(cluster, name, directory):
+    client, ports = prepare(cluster)
+    shared, top = (repository(f"{directory}/{each}", files) for each, files in (("shared", {"b/c": b"1"}),
+                                                                                ("top", {"conf/a": b"1"})))
+    git(shared, "add", ".")
+    git(shared, "commit", "-m", "first")
+    git(top, "submodule", "add", shared, "conf/my shared")
+    git(top, "add", ".")
+    git(top, "commit", "-m", "first")
+    done(cairn(ports, "sync", top / "conf", name))
+    git(directory, "clone", "top", "clone")
+    sync = ("sync", f"{directory}/clone/conf", name, "--prune")
+    refused(cairn(ports, *sync), 'submodule "my shared"', "nothing was changed")
+    os.rmdir(f"{directory}/clone/conf/my shared")
+    refused(cairn(ports, *sync, environment={"PATH": "/none"}), 'submodule "my shared"')
+    done(cairn(ports, *sync, "--exclude", "my shared/"))
+    assert plans.contents(client, f"{name}/") == {"a": "1", "my shared/b/c": "1"}
+    git(f"{directory}/clone", "rm", "conf/my shared")
+    done(cairn(ports, *sync))
+    assert plans.contents(client, f"{name}/") == {"a": "1"}
