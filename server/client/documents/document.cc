@@ -7,8 +7,28 @@
 
 #include "fsm/text.h"
 #include "server/base/machine.h"
+#include "server/client/documents/odd_spaces.h"
 
 namespace cairn::client {
+namespace {
+
+// The user can't see such a cause. A parser may notice it only in the next line.
+void mention_odd_space(std::string_view text, DocumentError& error) {
+    std::string mention;
+    for (std::uint64_t line = 1; line <= error.line && !text.empty(); ++line) {
+        const std::string_view content = text.substr(0, text.find('\n'));
+        if (const auto name = line + 1 >= error.line ? first_odd_space(content) : std::nullopt) {
+            mention = "; line " + std::to_string(line) + " has " + *name +
+                      ", which doesn't count as a space";
+        }
+        text.remove_prefix(std::min(content.size() + 1, text.size()));
+    }
+    if (error.text.find("(U+") == std::string::npos) {
+        error.text += mention;
+    }
+}
+
+}  // namespace
 
 std::string extension_of(std::string_view path) {
     const std::string_view file = path.substr(path.rfind('/') + 1);
@@ -125,9 +145,14 @@ std::optional<DocumentError> parse_document(Syntax syntax, std::string_view text
                                    "order mark; save the file as UTF-8"
                                  : "this is not UTF-8 text; save the file as UTF-8"};
     }
-    return syntax == Syntax::json   ? parse_json_document(text, document)
-           : syntax == Syntax::yaml ? parse_yaml_document(text, document)
-                                    : parse_toml_document(text, document);
+    std::optional<DocumentError> error =
+        syntax == Syntax::json   ? parse_json_document(text, document)
+        : syntax == Syntax::yaml ? parse_yaml_document(text, document)
+                                 : parse_toml_document(text, document);
+    if (error && error->is_invalid) {
+        mention_odd_space(text, *error);
+    }
+    return error;
 }
 
 }  // namespace cairn::client

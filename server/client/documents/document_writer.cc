@@ -12,6 +12,7 @@
 
 #include "fsm/text.h"
 #include "server/base/json_text.h"
+#include "server/client/documents/odd_spaces.h"
 #include "server/client/documents/setting.h"
 
 namespace cairn::client {
@@ -90,8 +91,9 @@ bool can_stay_plain(const std::string& text, bool is_in_brackets) {
            // Ruby reads 1,000 as a number.
            (text.find(',') == std::string::npos ||
             text.find_first_not_of("0123456789_,.") != std::string::npos) &&
-           has_only_printable(text) && !text.ends_with(' ') && !text.ends_with(':') &&
-           text.find(": ") == std::string::npos && text.find(" #") == std::string::npos &&
+           has_only_printable(text) && !first_odd_space(text) && !text.ends_with(' ') &&
+           !text.ends_with(':') && text.find(": ") == std::string::npos &&
+           text.find(" #") == std::string::npos &&
            (!is_in_brackets || text.find_first_of(",[]{}:?") == std::string::npos);
 }
 

@@ -4,10 +4,12 @@
 #include <memory>
 #include <new>
 #include <set>
+#include <vector>
 
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
+#include "server/client/documents/odd_spaces.h"
 
 namespace cairn::client {
 namespace {
@@ -128,6 +130,54 @@ DocumentError yaml_error(const yaml_parser_t& parser, std::string_view text) {
     return error;
 }
 
+// YAML takes an odd space for text. A line that is indented with one is often still valid, but its
+// setting has another name and another parent.
+class OddSpaceCheck {
+ public:
+    // Needs every event of the text, in their order.
+    std::optional<DocumentError> take(const YamlEvent& event) {
+        if (event.closes()) {
+            next_.pop_back();
+        }
+        if (!event.opens() && event.type != YAML_SCALAR_EVENT && event.type != YAML_ALIAS_EVENT) {
+            return std::nullopt;
+        }
+        const bool is_key = next_.back() == Next::key;
+        if (next_.back() != Next::item) {
+            next_.back() = is_key ? Next::value : Next::key;
+        }
+        if (event.opens()) {
+            next_.push_back(event.type == YAML_MAPPING_START_EVENT ? Next::key : Next::item);
+            return std::nullopt;
+        }
+        const bool starts_line = event.line > last_line_;
+        last_line_ = event.text.empty() ? last_line_ : event.line;
+        if (!event.is_plain() || !(is_key || starts_line)) {
+            return std::nullopt;
+        }
+        std::optional<std::string> name =
+            is_key ? odd_space_at_edge(event.text) : odd_space_at_start(event.text);
+        // In "- item" and "key: value", the space is a part of the syntax.
+        const std::size_t mark = event.text.starts_with('-') ? 0 : event.text.find_first_of(": ");
+        if (!name && mark != std::string_view::npos && event.text[mark] != ' ') {
+            name = odd_space_at_start(event.text.substr(mark + 1));
+        }
+        if (!name) {
+            return std::nullopt;
+        }
+        return DocumentError{event.line,
+                             "found " + *name +
+                                 ", which YAML reads as text; remove it or use a normal space, or "
+                                 "put the text in quotes if you mean it"};
+    }
+
+ private:
+    enum class Next : std::uint8_t { item, key, value };
+
+    std::vector<Next> next_{Next::item};  // for the stream, and each open list or table
+    std::uint64_t last_line_ = 0;         // where the last scalar with text begins
+};
+
 }  // namespace
 
 std::optional<DocumentError> read_yaml_events(std::string_view text, const YamlSink& sink) {
@@ -141,6 +191,7 @@ std::optional<DocumentError> read_yaml_events(std::string_view text, const YamlS
         &parser, reinterpret_cast<const unsigned char*>(text.empty() ? "" : text.data()),
         text.size());
     std::set<std::string, std::less<>> anchors;
+    OddSpaceCheck odd_spaces;
     for (std::size_t depth = 0;;) {
         yaml_event_t parsed{};
         if (yaml_parser_parse(&parser, &parsed) == 0) {
@@ -158,6 +209,9 @@ std::optional<DocumentError> read_yaml_events(std::string_view text, const YamlS
             return DocumentError{
                 event.line,
                 "the alias has no anchor before it; put text that starts with * in quotes"};
+        }
+        if (auto error = odd_spaces.take(event)) {
+            return error;
         }
         if (event.type == YAML_DOCUMENT_END_EVENT) {
             anchors.clear();

@@ -2,7 +2,6 @@
 
 #include <boost/algorithm/string/case_conv.hpp>
 
-#include "fsm/text.h"
 #include "raft/disk/file_system.h"
 #include "server/base/base64.h"
 #include "server/client/import/formats.h"
@@ -42,6 +41,11 @@ server::Expected<> fill_from_consul(const JsonObject& object,
     if (flags != nullptr && flags->kind != JsonMember::Kind::integer) {
         return server::Error::invalid("\"flags\" must be a whole number");
     }
+    if (!text_or(object, "session", "").empty()) {
+        return server::Error::invalid(
+            "a session holds this lock, which would become permanent; leave out such keys with "
+            "jq 'map(select(.Session == null))'");
+    }
     const ConsulScope scope(text_or(object, "partition", "default"),
                             text_or(object, "namespace", "default"));
     if (!first_scope) {
@@ -52,22 +56,6 @@ server::Expected<> fill_from_consul(const JsonObject& object,
                : server::Error::invalid(
                      "it is in another namespace or partition than the first key; "
                      "import each one with its own --prefix");
-}
-
-void warn_of_consul_entry(const JsonObject& object, const Entry& entry, InputReport& report) {
-    if (text_or(object, "flags", "0") != "0") {
-        report.warn(entry.place, entry.name, "Consul's flags are not imported; Cairn has none");
-    }
-    // Other programs also write "key" and "value", and a word such as "prod" is valid base64.
-    if (object.find("flags") == nullptr && !fsm::is_valid_utf8(entry.value)) {
-        report.warn(entry.place, entry.name,
-                    R"(the value is decoded from base64 to binary data, but an export of Consul )"
-                    R"(would have "flags"; for plain text, use the members "name" and "value")");
-    }
-    if (!text_or(object, "session", "").empty()) {
-        report.warn(entry.place, entry.name,
-                    "Consul's session is not imported, so the value is permanent");
-    }
 }
 
 }  // namespace
@@ -86,7 +74,9 @@ std::uint64_t read_consul(const Spool& text, const EntrySink& sink, InputReport&
             report.error(entry.place, entry.name, filled.error().text);
             return;
         }
-        warn_of_consul_entry(object, entry, report);
+        if (text_or(object, "flags", "0") != "0") {
+            report.warn(entry.place, entry.name, "Consul's flags are not imported; Cairn has none");
+        }
         if (entry.name.ends_with('/') && entry.value.empty()) {
             ++folder_count;
         } else {

@@ -33,8 +33,9 @@ bool is_one_of(std::string_view word, std::initializer_list<std::string_view> wo
 }
 
 [[noreturn]] void refuse_application_file(const InputReport& report, std::string_view kind) {
-    throw Failure(fmt::format("{} looks like an application's {} file, not like an export; {}",
-                              report.source(), kind, whole_file_advice));
+    throw Failure(fmt::format(
+        "{} looks like an application's {} file, not like an export; {}{}", report.source(), kind,
+        kind.ends_with("INI") ? "INI isn't supported; " : "", whole_file_advice));
 }
 
 // The guess can be wrong, and `message` is then a value.
@@ -96,7 +97,7 @@ Format json_format(const Spool& text, bool is_suspect, const InputReport& report
             continue;
         }
         if (is_array && key == "\"key\"") {
-            return Format::consul;
+            return format_of_list(text);
         }
         has_name = has_name || is_one_of(key, {"\"name\"", "\"name_base64\""});
         has_value = has_value || is_one_of(key, {"\"value_base64\"", "\"index\""}) ||
@@ -113,7 +114,7 @@ Format json_format(const Spool& text, bool is_suspect, const InputReport& report
 
     if ((is_suspect && !is_array) || (has_name && (has_value || count == 1)) ||
         (!is_array && (is_broken || json.peek() == '{'))) {
-        return Format::cairn;
+        return is_array ? format_of_list(text) : Format::cairn;
     }
     refuse_application_file(report, "JSON");
 }
@@ -329,7 +330,8 @@ std::optional<Format> nested_format(const Spool& text) {
                          {"message", "error", "errors", "errorcode", "detail"});
     };
     InputReport ignored;
-    if (JsonReader(text, ignored).peek() == '{') {
+    const int first = JsonReader(text, ignored).peek();
+    if (first == '{' || (first == '/' && settings_as(Format::json, text))) {
         const auto settings =
             resembles_export(text) ? std::nullopt : settings_as(Format::json, text);
         return settings && std::ranges::none_of(*settings, is_of_error)
@@ -355,15 +357,30 @@ std::optional<Format> nested_format(const Spool& text) {
     return is_clear ? std::optional(Format::yaml) : std::nullopt;
 }
 
+// Whether `cairn import` would take values from the text, which starts with a JSON object.
+bool is_valid_export(const Spool& text) {
+    if (!resembles_export(text)) {
+        return false;
+    }
+    const auto is_valid = [&text](const auto& read) {
+        InputReport errors;
+        read(text, [](Entry& /*entry*/) {}, errors);
+        return errors.error_count() == 0;
+    };
+    return is_valid(read_cairn) || is_valid(read_etcd);
+}
+
 }  // namespace
 
 std::optional<Format> named_format(std::string_view named, std::string_view path) {
     constexpr std::array<std::string_view, 8> names{"cairn",      "consul", "etcd", "env",
                                                     "properties", "json",   "yaml", "toml"};
     const std::string extension = extension_of(path);
-    if (named.empty() &&
-        is_one_of(extension, {".env", ".properties", ".json", ".yaml", ".yml", ".toml"})) {
-        named = extension == ".yml" ? "yaml" : std::string_view(extension).substr(1);
+    if (named.empty() && is_one_of(extension, {".env", ".properties", ".json", ".jsonc", ".yaml",
+                                               ".yml", ".toml"})) {
+        named = extension == ".yml"     ? "yaml"
+                : extension == ".jsonc" ? "json"
+                                        : std::string_view(extension).substr(1);
     }
     if (named.empty()) {
         return boost::istarts_with(path.substr(path.rfind('/') + 1), ".env.")
@@ -377,7 +394,8 @@ Detected detect_settings_format(std::string_view named, const Spool& text,
                                 const InputReport& report) {
     const std::string extension = extension_of(report.path());
     // An export of ours can have any names, even those of an error response, but has several lines.
-    if (named.empty() && extension == ".json" && SpoolReader(text).ahead(2).starts_with("{\n")) {
+    if (named.empty() && extension == ".json" && SpoolReader(text).ahead(2).starts_with("{\n") &&
+        !is_valid_export(text)) {
         return {Format::json};
     }
     if (!named_format(named, report.path()) && extension != ".ini" &&
@@ -401,6 +419,10 @@ Detected detect_format(std::string_view named, const Spool& text, const InputRep
         refuse_other_output(
             text, named == "properties" || named == "yaml" || extension == ".properties", report);
     }
+    if (named == "json" && first == '[' && resembles_export(text) &&
+        format_of_list(text) == Format::pairs) {
+        return {Format::pairs};
+    }
     if (by_name && !named.empty()) {
         if (first == '{' && named == "properties") {
             refuse_application_file(report, "JSON");
@@ -410,14 +432,19 @@ Detected detect_format(std::string_view named, const Spool& text, const InputRep
     if (first == TextCursor::end) {
         return {.is_empty = true};
     }
-    if (by_name && syntax && !resembles_export(text)) {
+    if (extension == ".ini") {
+        throw Failure(report.source() +
+                      ": INI isn't supported; convert the file to TOML or YAML, or store it as one "
+                      "value with cairn set NAME --file FILE");
+    }
+    if (extension == ".jsonc" || (by_name && syntax && !resembles_export(text))) {
         return {*by_name};
     }
     if (is_json) {
         return {.format = json_format(text, syntax.has_value(), report),
                 .may_be_settings = syntax && first == '{'};
     }
-    if (is_one_of(extension, {".ini", ".xml"})) {
+    if (extension == ".xml") {
         refuse_application_file(report, extension);
     }
     if (by_name && !syntax) {

@@ -1,12 +1,12 @@
 #include <algorithm>
-#include <array>
 #include <cctype>
-#include <vector>
+#include <string>
 
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
 #include "server/base/expected.h"
+#include "server/client/documents/odd_spaces.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/formats.h"
 
@@ -22,7 +22,8 @@ std::size_t env_name_bytes(std::string_view text) {
         const bool is_allowed =
             code < 0x80 ? std::isalnum(static_cast<int>(code)) != 0 ||
                               std::string_view("_.-/[]").find(text[size]) != std::string_view::npos
-                        : code >= 0xc0 && (code < 0x2000 || code > 0x3000) && code != 0xfeff;
+                        : code >= 0xc0 && (code < 0x2000 || code > 0x3000) &&
+                              !odd_space_at_start(text.substr(size));
         if (!character.valid || !is_allowed) {
             break;
         }
@@ -48,37 +49,10 @@ char env_escape(char quote, char letter) {
                                                              : '\0';
 }
 
-// The warnings are for lines that Compose, godotenv, python-dotenv, npm's dotenv and Node.js don't
-// all read the same way. A shell counts only for lines with `export`.
-constexpr const char* expansion_warning =
-    "$ is stored as it is written, not expanded; single quotes around the value turn this warning "
-    "off";
-constexpr const char* hash_warning =
-    ".env parsers disagree on whether this # starts a comment; put the value in quotes";
-constexpr const char* escape_warning =
-    R"(.env parsers disagree on backslashes in double quotes; here \t, \", \\ and the like are )"
-    "escapes; put the value in single quotes";
-constexpr const char* path_warning =
-    R"(\n in double quotes is a line break; put a Windows path in single quotes)";
-constexpr const char* single_escape_warning =
-    R"(.env parsers disagree on \' and \\ in single quotes; here \' is a quote, and \\ stays)";
-constexpr const char* last_backslash_warning =
-    "the backslash before the closing quote is part of the value; for Docker Compose it is an "
-    "escape";
-constexpr const char* backtick_warning =
-    "the backticks are part of the value; for Node.js they are quotes, and a shell runs a command";
-constexpr const char* colon_warning =
-    "NAME: VALUE is read as NAME=VALUE; some .env parsers skip such a line";
-constexpr const char* space_warning =
-    "an invisible space at the start or end is part of the value; some .env parsers remove it";
-constexpr const char* shell_warning =
-    "a shell would read this line differently; write export NAME='VALUE'";
-
-bool has_odd_space_at_edge(std::string_view text) {
-    return std::ranges::any_of(std::array<std::string_view, 4>{"\v", "\u00a0", "\u202f", "\u3000"},
-                               [text](std::string_view space) {
-                                   return text.starts_with(space) || text.ends_with(space);
-                               });
+// Whether a shell would take quotes, escapes, another command or another variable from the value.
+bool has_shell_syntax(std::string_view unquoted) {
+    return unquoted.find_first_of("\\'\"`;") != std::string_view::npos ||
+           unquoted.find('=', unquoted.find_first_of(" \t")) != std::string_view::npos;
 }
 
 bool is_comment_or_empty(std::string_view text) {
@@ -100,7 +74,7 @@ class EnvReader {
     void take_unquoted(std::string& value);
     // Takes a backslash and the character after it.
     void take_escape(char quote, std::string& value);
-    void warn_if(bool condition, const char* warning);
+    void report_doubts(const Entry& entry);
     bool take_line() {
         line_offset_ = cursor_.offset();
         return cursor_.take_line(line_);
@@ -121,7 +95,11 @@ class EnvReader {
     TextSpan value_span_;
     std::uint64_t start_line_ = 0;
     bool is_exported_ = false;
-    std::vector<const char*> warnings_;
+    struct Doubts {
+        bool has_expansion = false;
+        bool has_hash = false;
+        std::string refusal;  // empty: the value can be stored
+    } doubts_;
 };
 
 void EnvReader::read(const EntrySink& sink) {
@@ -133,7 +111,7 @@ void EnvReader::read(const EntrySink& sink) {
         Entry entry{.place = {place.line}, .name_offset = span_of(rest_).begin};
         start_line_ = place.line;
         is_exported_ = false;
-        warnings_.clear();
+        doubts_ = Doubts();
         const bool is_utf8 = fsm::is_valid_utf8(rest_);
         server::Expected<> taken = take_assignment(entry);
         if (taken ? !fsm::is_valid_utf8(entry.value) : !is_utf8) {
@@ -143,17 +121,26 @@ void EnvReader::read(const EntrySink& sink) {
             report_.error(entry.place, entry.name, taken.error().text);
             continue;
         }
-        for (const char* const warning : warnings_) {
-            report_.warn(entry.place, entry.name, warning);
-        }
+        report_doubts(entry);
         entry.value_span = value_span_;
         sink(entry);
     }
 }
 
-void EnvReader::warn_if(bool condition, const char* warning) {
-    if (condition && std::ranges::find(warnings_, warning) == warnings_.end()) {
-        warnings_.push_back(warning);
+// The warnings are for values that some common parsers read as Cairn does, and others don't.
+void EnvReader::report_doubts(const Entry& entry) {
+    if (!doubts_.refusal.empty()) {
+        report_.refuse_to_store(entry.place, entry.name, doubts_.refusal);
+    }
+    if (doubts_.has_expansion) {
+        report_.warn(entry.place, entry.name,
+                     "$ is stored as it is written, not expanded; single quotes around the value "
+                     "turn this warning off");
+    }
+    if (doubts_.has_hash) {
+        report_.warn(
+            entry.place, entry.name,
+            ".env parsers disagree on whether this # starts a comment; put the value in quotes");
     }
 }
 
@@ -165,8 +152,11 @@ server::Expected<> EnvReader::take_assignment(Entry& entry) {
         rest_ = is_exported_ ? after : rest_;
     }
     const std::string_view name = rest_.substr(0, env_name_bytes(rest_));
-    warn_if(is_exported_ && !rest_.substr(name.size()).starts_with('='), shell_warning);
     rest_ = without_indent(rest_.substr(name.size()));
+    if (const auto odd = odd_space_at_start(rest_.substr(rest_.starts_with(':') ? 1 : 0))) {
+        return server::Error::invalid("expected NAME=VALUE, but found " + *odd +
+                                      "; remove it or use a normal space");
+    }
     // The line isn't quoted in the message: it may be a part of a secret.
     if (name.empty() || !(rest_.starts_with('=') || rest_.starts_with(": ") || rest_ == ":")) {
         return server::Error::invalid(
@@ -174,10 +164,7 @@ server::Expected<> EnvReader::take_assignment(Entry& entry) {
                           : "expected NAME=VALUE, with a name of letters, digits and _ . - /");
     }
     entry.name = name;
-    warn_if(rest_.front() == ':', colon_warning);
     rest_.remove_prefix(1);
-    warn_if(is_exported_ && rest_ != without_indent(rest_) && !is_comment_or_empty(rest_),
-            shell_warning);
     if (const std::string_view value = without_indent(rest_);
         value.starts_with('"') || value.starts_with('\'')) {
         rest_ = value;
@@ -193,17 +180,22 @@ void EnvReader::take_unquoted(std::string& value) {
     text = text.substr(0, text.find_last_not_of(" \t\f") + 1);
     value = text;
     value_span_ = span_of(text.empty() ? rest_.substr(0, 0) : text);
-    warn_if(text.find('#') != std::string_view::npos ||
-                (comment != std::string_view::npos && (text.empty() || rest_[comment] == '\t')),
-            hash_warning);
-    warn_if(text.starts_with('`'), backtick_warning);
-    warn_if(has_odd_space_at_edge(text), space_warning);
-    warn_if(is_exported_ && (text.starts_with('~') ||
-                             text.find_first_of(" \t\\'\"`;&|<>()") != std::string_view::npos),
-            shell_warning);
+    doubts_.has_hash = text.find('#') != std::string_view::npos;
     for (std::size_t at = text.find('$'); at != std::string_view::npos;
          at = text.find('$', at + 1)) {
-        warn_if(starts_expansion(text.substr(at)), expansion_warning);
+        doubts_.has_expansion = doubts_.has_expansion || starts_expansion(text.substr(at));
+    }
+    if (const std::optional<std::string> odd = odd_space_at_edge(text)) {
+        doubts_.refusal =
+            "the value starts or ends with " + *odd + "; remove it, or put the value in quotes";
+    } else if (text.starts_with('`')) {
+        doubts_.refusal =
+            "backticks are quotes for Node.js, and a command for a shell; put the value in single "
+            "quotes";
+    } else if (is_exported_ && (text.starts_with('~') || has_shell_syntax(text))) {
+        doubts_.refusal =
+            "a shell would read this line differently; write export NAME='VALUE', with one "
+            "variable in each line";
     }
 }
 
@@ -218,31 +210,18 @@ server::Expected<> EnvReader::take_quoted(std::string& value) {
         return take_to_closing_quote(value);
     }
     const TextCursor after_line = cursor_;
-    const std::vector<const char*> earlier_warnings = warnings_;
     std::string literal(rest_.substr(1, next - 1));
     if (!take_to_closing_quote(value)) {
         cursor_ = after_line;
         value_span_ = to_next_quote;
-        warnings_ = earlier_warnings;
-        warn_if(true, last_backslash_warning);
+        doubts_ = Doubts();
         value = std::move(literal);
     }
     return {};
 }
 
 void EnvReader::take_escape(char quote, std::string& value) {
-    const char letter = rest_[1];
-    if (quote == '"') {
-        const bool is_path = value.size() >= 2 && value[1] == ':' &&
-                             std::isalpha(static_cast<unsigned char>(value[0])) != 0 &&
-                             (value.size() == 2 || value[2] == '\\');
-        warn_if(letter != 'n', escape_warning);
-        warn_if(letter == 'n' && is_path, path_warning);
-        warn_if(letter == 'n' && is_exported_, shell_warning);
-    } else {
-        warn_if(letter == '\'' || letter == '\\', single_escape_warning);
-    }
-    const char meaning = env_escape(quote, letter);
+    const char meaning = env_escape(quote, rest_[1]);
     value += meaning != '\0' ? std::string_view(&meaning, 1) : rest_.substr(0, 2);
     rest_.remove_prefix(2);
 }
@@ -250,6 +229,7 @@ void EnvReader::take_escape(char quote, std::string& value) {
 server::Expected<> EnvReader::take_to_closing_quote(std::string& value) {
     const char quote = rest_.front();
     rest_.remove_prefix(1);
+    const std::string_view first_line = rest_;  // valid while `is_one_line`
     bool is_one_line = true;
     std::uint64_t last_line = 0;
     PieceLimit limit({start_line_});
@@ -266,18 +246,31 @@ server::Expected<> EnvReader::take_to_closing_quote(std::string& value) {
         } else if (rest_.size() >= 2 && rest_.front() == '\\') {
             take_escape(quote, value);
         } else {
-            warn_if(quote == '"' && starts_expansion(rest_), expansion_warning);
-            warn_if(quote == '"' && rest_.front() == '\\', escape_warning);  // at the end of a line
-            warn_if(quote == '"' && is_exported_ && rest_.front() == '`', shell_warning);
-            const std::string_view plain = rest_.substr(0, rest_.find_first_of("\"'\\$`", 1));
+            doubts_.has_expansion =
+                doubts_.has_expansion || (quote == '"' && starts_expansion(rest_));
+            const std::string_view plain = rest_.substr(0, rest_.find_first_of("\"'\\$", 1));
             value += plain;
             rest_.remove_prefix(plain.size());
         }
     }
     value_span_.end = span_of(rest_.substr(0, 1)).end;
-    warn_if(is_exported_ && rest_.substr(1).starts_with('#'), shell_warning);
+    if (is_one_line && quote == '"') {
+        const std::string_view written = first_line.substr(0, first_line.size() - rest_.size());
+        // A writer who knows about escapes doubles the backslashes of a path.
+        const bool has_doubled = written.find(R"(\\)", 1) != std::string_view::npos;
+        if (value.find_first_of("\a\b\f\n\r\t\v") != std::string::npos && !has_doubled &&
+            value != written && is_unescaped_windows_path(written)) {
+            doubts_.refusal =
+                R"(in double quotes, \n, \t and the like are control characters; put a )"
+                "Windows path in single quotes";
+        }
+    }
     if (is_comment_or_empty(rest_.substr(1))) {
         return {};
+    }
+    if (const auto odd = odd_space_at_start(without_indent(rest_.substr(1)))) {
+        return server::Error::invalid(
+            fmt::format("{} follows the closing {}; remove it", *odd, quote));
     }
     return server::Error::invalid(
         is_one_line ? fmt::format("text follows the closing {0}; within quotes, write \\{0}", quote)

@@ -8,6 +8,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "fsm/marks.h"
 #include "server/client/documents/document.h"
@@ -16,7 +17,12 @@
 
 namespace cairn::client::importing {
 
-enum class Format : std::uint8_t { cairn, consul, etcd, env, properties, json, yaml, toml };
+enum class Format : std::uint8_t { cairn, consul, etcd, env, properties, json, yaml, toml, pairs };
+
+// Whether the entries can have more than a setting has, such as an expiry.
+inline bool is_export(Format format) {
+    return format == Format::cairn || format == Format::consul || format == Format::etcd;
+}
 
 // Returns nullopt unless the format has nested settings.
 inline std::optional<Syntax> syntax_of(Format format) {
@@ -55,14 +61,21 @@ void read_cairn(const Spool& text, const EntrySink& sink, InputReport& report);
 // `consul kv export`. Returns the number of folders, which aren't entries.
 std::uint64_t read_consul(const Spool& text, const EntrySink& sink, InputReport& report);
 
+// A JSON list of objects with "key" or "name", and "value", as Workers KV and Azure write it.
+void read_pairs(const Spool& text, const EntrySink& sink, InputReport& report);
+// Tells such a list from the exports of Consul and Cairn, which have members of their own.
+Format format_of_list(const Spool& text);
+
 // `etcdctl get -w json`.
 void read_etcd(const Spool& text, const EntrySink& sink, InputReport& report);
 
-// The syntax of Docker Compose, without interpolation. Warns where other parsers differ.
+// The syntax of Docker Compose, without interpolation.
 void read_env(const Spool& text, const EntrySink& sink, InputReport& report);
 
 // The syntax of java.util.Properties.load().
 void read_properties(const Spool& text, const EntrySink& sink, InputReport& report);
+// Whether a value with escapes, as it is written, looks like a Windows path that loses a backslash.
+bool is_unescaped_windows_path(std::string_view text);
 // Whether a line is #--- or !---, which begins another document for Spring.
 bool has_document_separator(const Spool& text);
 

@@ -33,7 +33,9 @@ namespace {
 class Import {
  public:
     Import(const ImportOptions& options, Session& session)
-        : options_(options), session_(session), report_(options.file == "-" ? "" : options.file) {}
+        : options_(options),
+          session_(session),
+          report_(options.file == "-" ? "" : options.file, InputReport::Purpose::storing) {}
 
     int run();
 
@@ -179,7 +181,7 @@ void Import::check_quotas(const Plan& plan, Target& target) {
         forecast = start;
         preview(plan, silent, forecast, target, unused);
     }
-    const std::optional<Excess> excess = forecast.certain_excess();
+    const std::optional<Excess> excess = forecast.excess();
     if (!excess) {
         return;
     }

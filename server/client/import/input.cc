@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "raft/base/descriptor.h"
+#include "server/base/printable.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
 #include "server/client/terminal/output.h"
@@ -44,17 +45,27 @@ void read_all_settings(Format format, const Spool& text, Document& document, con
         read_settings(*syntax, text, document, sink, report);
     } else if (format == Format::env) {
         read_env(text, sink, report);
-    } else {
+    } else if (format == Format::properties) {
         read_properties(text, sink, report);
+    } else {
+        throw Failure(report.source() + " is a list of values, not a file of settings");
     }
 }
 
 std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,
                            const EntrySink& sink, InputReport& report) {
     const bool merges = has_documents(format, text, profiles, report);
+    const EntrySink take_setting = [&](Entry& entry) {
+        if (is_folder_marker(entry.name, entry.value)) {
+            report.note(entry.place, "left out " + server::in_quotes(entry.name) +
+                                         ": it is empty, and has the name of a folder");
+        } else {
+            sink(entry);
+        }
+    };
     std::vector<Entry> entries;
     const EntrySink take =
-        merges ? [&entries](Entry& entry) { entries.push_back(std::move(entry)); } : sink;
+        merges ? [&entries](Entry& entry) { entries.push_back(std::move(entry)); } : take_setting;
     switch (format) {
         case Format::consul:
             return read_consul(text, sink, report);
@@ -64,19 +75,24 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
         case Format::etcd:
             read_etcd(text, sink, report);
             break;
+        case Format::pairs:
+            read_pairs(text, take, report);
+            break;
         default:
             Document document;
             read_all_settings(format, text, document, take, report);
     }
     if (merges) {
-        apply_documents(std::move(entries), profiles, format == Format::properties, sink, report);
+        // With a misspelled profile, the shared settings would replace those of the real one.
+        apply_documents(std::move(entries), {.names = profiles.names, .refuses_unknown = true},
+                        format == Format::properties, take_setting, report);
     }
     return 0;
 }
 
 FileSettings read_settings_by_name(const std::string& path, const std::string& format,
                                    const Profiles& profiles) {
-    InputReport report(path == "-" ? "" : path);
+    InputReport report(path == "-" ? "" : path, InputReport::Purpose::storing);
     const Spool text = read_input(report);
     const Detected found = detect_settings_format(format, text, report);
     FileSettings settings{.syntax = syntax_of(found.format)};
@@ -86,19 +102,19 @@ FileSettings read_settings_by_name(const std::string& path, const std::string& f
         if (total_bytes > held_bytes_max()) {
             throw Failure(report.source() + " is too large for the memory of this machine");
         }
-        if (!is_folder_marker(entry.name, entry.value)) {
-            if (entry.type != fsm::ValueType::unknown) {
-                settings.types[entry.name] = entry.type;
-            }
-            settings.values[entry.name] = std::move(entry.value);
+        if (entry.expire_ns || entry.ttl_ns != 0) {
+            report.error(entry.place, entry.name,
+                         "the value expires, but synced values are permanent; use cairn import");
         }
+        if (entry.type != fsm::ValueType::unknown) {
+            settings.types[entry.name] = entry.type;
+        }
+        settings.values[entry.name] = std::move(entry.value);
     };
     if (!found.note.empty()) {
         complain(found.note);
     }
-    const bool is_export = found.format == Format::cairn || found.format == Format::consul ||
-                           found.format == Format::etcd;
-    if (!is_export) {
+    if (!is_export(found.format)) {
         read_entries(found.format, text, profiles, add, report);
     } else if (!found.is_empty) {
         throw Failure(report.source() +

@@ -17,12 +17,13 @@ Spool read_input(const InputReport& report);
 bool has_documents(Format format, const Spool& text, const Profiles& profiles,
                    const InputReport& report);
 
-// Reads the settings of all documents, in any format but an export. `document` gets nested ones.
+// Reads the settings of all documents, and puts nested ones into `document`. Throws Failure for an
+// export or a list of pairs.
 void read_all_settings(Format format, const Spool& text, Document& document, const EntrySink& sink,
                        InputReport& report);
 
 // Calls the reader of the format, and applies the documents of these Spring profiles. Returns the
-// number of Consul's folders. Throws Failure.
+// number of Consul's folders. Throws Failure, also if the file has only other profiles.
 std::uint64_t read_entries(Format format, const Spool& text, const Profiles& profiles,
                            const EntrySink& sink, InputReport& report);
 

@@ -149,10 +149,6 @@ const char* Preview::decide(const Entry& entry) {
     forecast_.add(entry.name,
                   static_cast<std::int64_t>(new_bytes) -
                       static_cast<std::int64_t>(exists ? stored->second.size_bytes : 0));
-    if (entry.expire_ns ? target_.limits().expires_soon(*entry.expire_ns)
-                        : entry.ttl_ns != 0 && entry.ttl_ns <= short_ttl_ns) {
-        forecast_.add_short_lived(new_bytes);
-    }
     return exists ? "replace" : "create";
 }
 

@@ -163,10 +163,13 @@ class DocumentMerger {
         const auto active = merged_.find("spring.profiles.active");
         if (active != merged_.end() && !profiles.names.empty()) {
             const Entry& entry = *active->second.front();
-            if (!std::ranges::is_permutation(items_of(entry.value), profiles.names)) {
-                report_.warn(
+            const bool is_placeholder = entry.value.find_first_of("$@") != std::string::npos;
+            if (!entry.value.empty() && !is_placeholder &&
+                !std::ranges::is_permutation(items_of(entry.value), profiles.names)) {
+                report_.refuse_to_store(
                     entry.place, entry.name,
-                    "the application will start with these profiles, which differ from --profile");
+                    "the application would start with these profiles, which differ from --profile; "
+                    "remove the setting, or rename it to spring.profiles.default");
             }
         }
     }

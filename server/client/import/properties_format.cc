@@ -6,6 +6,7 @@
 #include "fsm/text.h"
 #include "raft/disk/file_system.h"
 #include "server/base/expected.h"
+#include "server/client/documents/odd_spaces.h"
 #include "server/client/documents/utf16.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/formats.h"
@@ -120,7 +121,51 @@ server::Expected<> unescape_property(std::string_view text, std::string& out) {
     return {};
 }
 
-// Whether the value, as it is written, looks like a Windows path that loses a backslash.
+// `key` and `value` get the two parts as they are written.
+server::Expected<> split_property(std::string_view line, Entry& entry, std::string_view& key,
+                                  std::string_view& value) {
+    std::size_t key_bytes = 0;
+    while (key_bytes < line.size() &&
+           std::string_view("=: \t\f").find(line[key_bytes]) == std::string_view::npos) {
+        key_bytes = std::min(key_bytes + (line[key_bytes] == '\\' ? 2 : 1), line.size());
+    }
+    key = line.substr(0, key_bytes);
+    value = without_indent(line.substr(key_bytes));
+    if (value.starts_with('=') || value.starts_with(':')) {
+        value = without_indent(value.substr(1));
+    }
+    RAFT_RETURN_IF_FAILED(unescape_property(key, entry.name));
+    if (entry.name.empty()) {
+        return server::Error::invalid("the name is empty");
+    }
+    return unescape_property(value, entry.value);
+}
+
+// Java takes nearly any line for a property. `key` is the name as it is written.
+void check_name(std::string_view line, std::string_view key, const Entry& entry,
+                InputReport& report) {
+    const std::string_view trimmed = line.substr(0, line.find_last_not_of(" \t\f") + 1);
+    if (const std::optional<std::string> name = odd_space_at_edge(key)) {
+        report.refuse_to_store(
+            entry.place, entry.name,
+            "the name starts or ends with " + *name +
+                "; remove it or use a normal space, or write it as a \\u escape");
+    } else if (trimmed.starts_with('[') && trimmed.ends_with(']') &&
+               trimmed.find('=') == std::string_view::npos) {
+        report.refuse_to_store(
+            entry.place, entry.name,
+            "properties have no sections, and INI isn't supported; if the line is "
+            "only a heading, put # before it");
+    } else if (line == key && key.starts_with('/') && !key.starts_with("//") &&
+               !key.starts_with("/*")) {
+        report.refuse_to_store(entry.place, entry.name,
+                               "the line has no =; add one for an empty value, or add -w json if "
+                               "this is the output of etcdctl get");
+    }
+}
+
+}  // namespace
+
 bool is_unescaped_windows_path(std::string_view text) {
     const auto is_letter = [](char byte) { return std::isalpha(static_cast<unsigned char>(byte)); };
     const auto is_word = [](char byte) {
@@ -150,26 +195,6 @@ bool is_unescaped_windows_path(std::string_view text) {
     return false;
 }
 
-// `value` gets the value as it is written.
-server::Expected<> split_property(std::string_view line, Entry& entry, std::string_view& value) {
-    std::size_t key_bytes = 0;
-    while (key_bytes < line.size() &&
-           std::string_view("=: \t\f").find(line[key_bytes]) == std::string_view::npos) {
-        key_bytes = std::min(key_bytes + (line[key_bytes] == '\\' ? 2 : 1), line.size());
-    }
-    value = without_indent(line.substr(key_bytes));
-    if (value.starts_with('=') || value.starts_with(':')) {
-        value = without_indent(value.substr(1));
-    }
-    RAFT_RETURN_IF_FAILED(unescape_property(line.substr(0, key_bytes), entry.name));
-    if (entry.name.empty()) {
-        return server::Error::invalid("the name is empty");
-    }
-    return unescape_property(value, entry.value);
-}
-
-}  // namespace
-
 bool has_document_separator(const Spool& text) {
     TextCursor cursor(text);
     for (std::string line; cursor.take_line(line);) {
@@ -191,8 +216,9 @@ void read_properties(const Spool& text, const EntrySink& sink, InputReport& repo
             report.error(place, "the file is neither UTF-8 nor ISO-8859-1; save it as UTF-8");
             continue;
         }
+        std::string_view key;
         std::string_view written;
-        if (const server::Expected<> split = split_property(line, entry, written); !split) {
+        if (const server::Expected<> split = split_property(line, entry, key, written); !split) {
             report.error(place, entry.name, split.error().text);
             continue;
         }
@@ -212,11 +238,7 @@ void read_properties(const Spool& text, const EntrySink& sink, InputReport& repo
             (entry.value.front() == '"' || entry.value.front() == '\'')) {
             report.warn(place, entry.name, "the quotes are part of the value, as in Java");
         }
-        if ((line.starts_with('/') || line.starts_with('[')) && line == entry.name) {
-            report.warn(place, entry.name,
-                        "the line has no = and becomes an empty value, as in Java; is this an INI "
-                        "file, or the output of etcdctl get without -w json?");
-        }
+        check_name(line, key, entry, report);
         sink(entry);
     }
 }

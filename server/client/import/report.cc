@@ -32,6 +32,13 @@ void InputReport::error(InputPosition place, std::string_view name, const std::s
     error(place, name.empty() ? text : server::in_quotes(name) + ": " + text);
 }
 
+void InputReport::refuse_to_store(InputPosition place, std::string_view name,
+                                  const std::string& text) {
+    if (purpose_ == Purpose::storing) {
+        error(place, name, text);
+    }
+}
+
 void InputReport::warn(InputPosition place, std::string_view name, const std::string& text) {
     Warning& warning = warnings_[text];
     if (warning.count++ == 0) {

@@ -21,8 +21,12 @@ class InputReport {
  public:
     static constexpr std::size_t errors_shown_max = 100;
 
+    // A file is inspected to find its format, or to use it as a template.
+    enum class Purpose : std::uint8_t { inspecting, storing };
+
     // An empty `path` is standard input.
-    explicit InputReport(std::string path = {}) : path_(std::move(path)) {}
+    explicit InputReport(std::string path = {}, Purpose purpose = Purpose::inspecting)
+        : path_(std::move(path)), purpose_(purpose) {}
 
     const std::string& path() const { return path_; }
     // "app.env" or "standard input".
@@ -33,6 +37,8 @@ class InputReport {
     void error(InputPosition place, const std::string& text);
     // About the value `name`.
     void error(InputPosition place, std::string_view name, const std::string& text);
+    // The setting can be read, but not as its author meant it. That is an error only for storing.
+    void refuse_to_store(InputPosition place, std::string_view name, const std::string& text);
     // Names only the first value for each `text`, which must be one of a few, and counts the
     // others.
     void warn(InputPosition place, std::string_view name, const std::string& text);
@@ -50,6 +56,7 @@ class InputReport {
     };
 
     std::string path_;
+    Purpose purpose_;
     std::vector<std::string> errors_;
     std::uint64_t error_count_ = 0;
     std::vector<std::string> notes_;

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/client/terminal/output.h"
-
 namespace cairn::client {
 
 QuotaForecast::QuotaForecast(WriteLimits& limits) : limits_(&limits) {
@@ -39,11 +37,9 @@ bool QuotaForecast::fits() const {
         courses_, [](const Course& each) { return each.peak_bytes <= each.quota.max_bytes; });
 }
 
-std::optional<Excess> QuotaForecast::certain_excess() const {
+std::optional<Excess> QuotaForecast::excess() const {
     for (const auto& [quota, used_bytes, growth_bytes, peak_bytes] : courses_) {
-        const std::uint64_t possible_bytes = quota.max_bytes + short_lived_bytes_;
-        if (peak_bytes <= possible_bytes ||
-            limits_->may_free(quota.prefix, peak_bytes - possible_bytes)) {
+        if (peak_bytes <= quota.max_bytes) {
             continue;
         }
         // Values may have ended since the first reading, or the node was behind then.
@@ -53,9 +49,6 @@ std::optional<Excess> QuotaForecast::certain_excess() const {
                 return Excess{quota, peak_bytes};
             }
         }
-    }
-    if (!fits()) {
-        complain("warning: the changes may exceed a quota, unless temporary values end in time");
     }
     return std::nullopt;
 }

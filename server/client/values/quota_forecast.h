@@ -28,15 +28,12 @@ class QuotaForecast {
 
     // Adds the write or deletion of a name. It subtracts WriteLimits::comment_bytes() itself.
     void add(std::string_view name, std::int64_t growth_bytes);
-    // Records that an added value may expire before the last transaction.
-    void add_short_lived(std::uint64_t bytes) { short_lived_bytes_ += bytes; }
     void end_transaction();
 
     // Whether the transactions fit beside the data that is there now.
     bool fits() const;
-    // Returns a quota that is exceeded even if temporary values end meanwhile. If it depends on
-    // them, it only prints a warning.
-    std::optional<Excess> certain_excess() const;
+    // Returns a quota that they exceed, also after reading its usage again.
+    std::optional<Excess> excess() const;
 
  private:
     struct Course {
@@ -48,7 +45,6 @@ class QuotaForecast {
 
     WriteLimits* limits_;
     std::vector<Course> courses_;
-    std::uint64_t short_lived_bytes_ = 0;
 };
 
 }  // namespace cairn::client

@@ -135,10 +135,6 @@ std::vector<Quota> WriteLimits::quotas() {
     return found;
 }
 
-bool WriteLimits::expires_soon(std::int64_t expire_ns) const {
-    return !clock().ttl_until(expire_ns - short_ttl_ns);
-}
-
 std::vector<std::string> WriteLimits::readable_roots(const std::string& prefix) const {
     std::set<std::string> candidates{prefix};
     for (const Json& grant : member_of(token_, "grants")) {
@@ -152,29 +148,6 @@ std::vector<std::string> WriteLimits::readable_roots(const std::string& prefix) 
         }
     }
     return roots;
-}
-
-bool WriteLimits::may_free(const std::string& prefix, std::uint64_t bytes) {
-    std::size_t pages_left = 200;
-    for (const std::string& root : readable_roots(prefix)) {
-        for (std::optional<std::string> after = ""; after && bytes > 0;) {
-            const auto page = call(
-                endpoints_, ListValues{.prefix = root, .only = "expiring,tied", .after = *after});
-            if (!page || --pages_left == 0) {
-                return true;
-            }
-            for (const Json& value : page->values) {
-                if (FoundValue found;
-                    found.read(value) &&
-                    (!found.value.lease.empty() || expires_soon(found.expire_ns.value_or(0)))) {
-                    bytes -= std::min(
-                        bytes, stored_bytes(name_of(value), found.value.bytes, found.value.lease));
-                }
-            }
-            after = page->next;
-        }
-    }
-    return bytes == 0;
 }
 
 bool WriteLimits::read_comments(const std::string& prefix) {

@@ -17,9 +17,6 @@
 
 namespace cairn::client {
 
-// A value with at most this much time left may expire while a command writes.
-constexpr std::int64_t short_ttl_ns = 60'000'000'000;
-
 // Returns how much of a quota the value takes, without its comment.
 std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::string_view lease);
 
@@ -49,11 +46,6 @@ class WriteLimits {
 
     // Reads the current usage. Only the cluster's administrators can see the usage of all stores.
     std::vector<Quota> quotas();
-
-    // Whether this deadline (UTC) is within short_ttl_ns.
-    bool expires_soon(std::int64_t expire_ns) const;
-    // Whether the readable values under `prefix` that expire soon or have a lease may free `bytes`.
-    bool may_free(const std::string& prefix, std::uint64_t bytes);
 
     // Reads the size of the comments of the readable values under `prefix`. Returns false if there
     // are none. It lists all these values, so call it only if a quota may be exceeded.

@@ -137,23 +137,18 @@ def test_the_output_of_other_commands_is_named(cluster: harness.Cluster, name: s
         refused(load(cluster, text, "--prefix", name, "--format", "properties"), cause)
     assert not stored(cluster, name)
     done(load(cluster, '{"header":{"revision":4}}' + etcd_json("a"), "--prefix", name))
-    assert b"decoded from base64" in load(cluster, '[{"key":"env","value":"prod"}]', "--dry-run").stderr
 
 
 def test_env_warns_where_parsers_disagree(cluster: harness.Cluster, name: str) -> None:
-    agreed = {"one two # c": "one two", r'"a\nb"': "a\nb", '"a\r\nb"': "a\nb", '"a#b" # c': "a#b", r"C:\new": r"C:\new",
-              r"'C:\new $B'": r"C:\new $B", '{"a":1}': '{"a":1}', "it's": "it's", "5$": "5$", "": ""}
-    done(load(cluster, "".join(f"K{i}={text}\n" for i, text in enumerate(agreed)), "--format", "env", "--prefix", name))
-    wanted = {f"K{i}": value for i, value in enumerate(agreed.values())}
+    clear = {"one two # c": "one two", r'"a\nb"': "a\nb", '"a\r\nb"': "a\nb", '"a#b" # c': "a#b", r"C:\new": r"C:\new",
+             r"'C:\new $B'": r"C:\new $B", '{"a":1}': '{"a":1}', "it's": "it's", "5$": "5$", "": "",
+             " # c": "", r'"a\tb\"\\"': 'a\tb"\\', r"'\\host\share'": r"\\host\share", r"'it\'s'": "it's",
+             r'"C:\\new\nb"': "C:\\new\nb", r'"C:\Users"': r"C:\Users", r"'C:\dir\'": "C:\\dir\\"}
+    done(load(cluster, "".join(f"K{i}={text}\n" for i, text in enumerate(clear)), "--format", "env", "--prefix", name))
+    wanted = {f"K{i}": value for i, value in enumerate(clear.values())}
     for i, (line, value, warning) in enumerate((
             ("A=one#two", "one#two", "starts a comment"), ("A=#fff", "#fff", "starts a comment"),
-            ("A= # c", "", "starts a comment"), ("A=`a b`", "`a b`", "backticks"), ("A: b", "b", "NAME: VALUE"),
-            (r'A="a\tb\"\\"', 'a\tb"\\', "backslashes in double quotes"), (r'A="C:\new"', "C:\new", "Windows path"),
-            (r"A='\\host\share'", r"\\host\share", "in single quotes"), (r"A='it\'s'", "it's", "in single quotes"),
-            (r"A='C:\dir\'", "C:\\dir\\", "before the closing quote"),
-            (r'A="C:\temp\" # c', "C:\\temp\\", "before the closing quote"),
-            ('A="a\\"\nb"', 'a"\nb', "backslashes in double quotes"), ("A=$2y$10", "$2y$10", "not expanded"),
-            ("A=a\u00a0", "a\u00a0", "invisible space"), ("export A=1 C=2", "1 C=2", "a shell"))):
+            ("A=$2y$10", "$2y$10", "not expanded"))):
         result = load(cluster, f"{line}\nB='b'\n", "--format", "env", "--prefix", f"{name}/{i}")
         assert result.returncode == 0 and result.stderr.count(b"\n") == 1, (line, result)
         assert warning.encode() in result.stderr, (line, result)

@@ -43,7 +43,7 @@ std::string decoded_text(const std::string& bytes) {
 // "<name>value|" for each entry, and then the lines of the report.
 template <class Reader>
 std::string entries_of(Reader read, const std::string& bytes) {
-    InputReport report("f");
+    InputReport report("f", InputReport::Purpose::storing);
     std::string all;
     read(
         decoded(bytes),
@@ -106,14 +106,15 @@ TEST_CASE("import: .env") {
     check_reader(
         read_env,
         {{"# c\n\n export\tA = one two # c\nB=one#two\nC= # c\nD=#x\nexport=1\nE: e",
-          "<A>one two|<B>one#two|<C>|<D>#x|<export>1|<E>e|warning: f:4: \"B\" and 2 more: .env"},
-         {R"(A="1\t\n\r\a\b\f\v\"\\\$X\q # 2"# c)", "<A>1\t\n\r\a\b\f\v\"\\$X\\q # 2|warning: f:1"},
-         {R"(A='it\'s \t ${B} "q"')", R"(<A>it's \t ${B} "q"|warning: f:1)"},
+          "<A>one two|<B>one#two|<C>|<D>#x|<export>1|<E>e|warning: f:4: \"B\" and 1 more: .env"},
+         {R"(A="1\t\n\r\a\b\f\v\"\\\$X\q # 2"# c)", "<A>1\t\n\r\a\b\f\v\"\\$X\\q # 2|"},
+         {R"(A='it\'s \t ${B} "q"')", R"(<A>it's \t ${B} "q"|)"},
          {"A=\"1\r\n\r\n# 2 \"\r\nB=C:\\new\\\nC=a=\"b\"", "<A>1\n\n# 2 |<B>C:\\new\\|<C>a=\"b\"|"},
          {"A=${B}/bin\nB=\"$(id)\"\nC=$$\nD=5$",
           "<A>${B}/bin|<B>$(id)|<C>$$|<D>5$|warning: f:1: \"A\" and 2 more: $ is stored"},
          {"A\n", "f:1: expected NAME=VALUE; a name alone"},
-         {"A\xc2\xa0=1", "f:1: expected NAME=VALUE, with a name"},
+         {"A\xc2\xa0=1", "f:1: expected NAME=VALUE, but found a no-break space"},
+         {"A?=1", "f:1: expected NAME=VALUE, with a name"},
          {"\nA='x\nB=1", "f:2: \"A\": the closing ' is missing|"},
          {"A=\"x\nB=\"y\"", "f:1: \"A\": the closing \" is missing, or text follows it in line 2|"},
          {"A='a'b", "f:1: \"A\": text follows the closing '"},
