@@ -34,6 +34,12 @@ class ExportCommand final : public ClusterCommand {
             app, "--template", "FILE", settings_.template_path, server::parse_path,
             "Write this file with the folder's values, and keep its types,\norder and comments");
         add_profiles(app, settings_.profiles);
+        app.add_flag("--allow-shared", settings_.allows_shared,
+                     "Change documents that other Spring profiles use too");
+        app.add_flag("--allow-placeholders", settings_.allows_placeholders,
+                     "Let values add variables such as $TAG to a Compose file");
+        app.add_flag("--compose-quoting", settings_.quotes_for_compose,
+                     "Quote .env values for Docker Compose, even if other readers differ");
         app.add_flag("--strings", settings_.as_strings,
                      "Write numbers, true and false as strings too, except within lists");
         add_variable_flags(app, keeps_case_, settings_.variables.allowed_variables);
@@ -43,7 +49,7 @@ class ExportCommand final : public ClusterCommand {
         app.add_flag("--prune", folder_.prune, "Also delete files that have no value")
             ->needs("--dir");
         app.add_flag("--allow-empty", folder_.allow_empty,
-                     "Prune, or replace --output, even if there are no values");
+                     "Write settings, or prune, even if a folder has no values");
         app.add_flag("--dry-run", folder_.dry_run,
                      "Only show the changes; exit status 4 if there are any");
         add_diff(app, "the changed lines of --output").needs("--dry-run", "--output");
@@ -65,6 +71,11 @@ class ExportCommand final : public ClusterCommand {
                   ".properties; add --format");
         reject_if(settings_.as_strings && !is_settings(),
                   "--strings requires --format or --output");
+        reject_if(
+            (settings_.allows_shared || settings_.allows_placeholders) && !is_settings(),
+            "--allow-shared and --allow-placeholders require --format, --output or --template");
+        reject_if(settings_.quotes_for_compose && settings_.format != importing::Format::env,
+                  "--compose-quoting requires --format env");
         reject_if(!settings_.profiles.empty() && settings_.template_path.empty() &&
                       settings_.output.empty(),
                   "--profile requires --template or --output");
@@ -79,8 +90,8 @@ class ExportCommand final : public ClusterCommand {
                   "--defaults requires --format, --output or --dir");
         reject_if(!folder_.excluded.empty() && !is_folder(),
                   "--exclude requires --dir, --format or --output");
-        reject_if(folder_.allow_empty && !folder_.prune && output_.empty(),
-                  "--allow-empty requires --prune or --output");
+        reject_if(folder_.allow_empty && !folder_.prune && !is_settings() && defaults_.empty(),
+                  "--allow-empty requires --prune, --defaults, --format or --output");
         reject_if(folder_.dry_run && folder_.directory.empty() && output_.empty(),
                   "--dry-run requires --dir or --output");
         std::error_code unknown;  // export_folder() reports a path that it can't use
@@ -108,17 +119,12 @@ class ExportCommand final : public ClusterCommand {
             return exit_done;
         }
         std::vector<StoredValues> folders = read_folders(prefixes_, request_.at, session);
-        // The defaults would hide a misspelled prefix from the checks for an empty folder.
-        std::error_code unknown;  // export_folder() reports a path that it can't use
-        if (folders.size() > 1 && folders.front().empty() && !folder_.allow_empty &&
-            (folder_.prune || std::filesystem::is_regular_file(output_, unknown)) &&
-            !is_standard_output(output_)) {
-            throw Failure("there are no values under " + server::in_quotes(folder_.prefix) +
-                          "; to keep only the defaults, add --allow-empty");
-        }
+        // The likely cause is a misspelled prefix. export_folder() checks a single folder itself.
         for (std::size_t i = 0; i < folders.size(); ++i) {
-            if (folders[i].empty() && (is_settings() || folders.size() > 1)) {
-                complain("there are no values under " + server::in_quotes(prefixes_[i]));
+            if (folders[i].empty() && !folder_.allow_empty &&
+                (is_settings() || folders.size() > 1)) {
+                throw Failure("there are no values under " + server::in_quotes(prefixes_[i]) +
+                              "; correct the name, or add --allow-empty");
             }
         }
         if (is_settings()) {

@@ -66,9 +66,9 @@ Values with_defaults(std::vector<Values> folders, bool are_settings) {
         all.merge(folders[i]);
     }
     if (!respelled.empty()) {
-        complain("warning: left out the defaults " + listed_paths(respelled) +
-                 ", because Spring or .NET would take them for settings that the folder has; spell "
-                 "them alike, or rename them");
+        throw Failure("nothing was written, because only Spring or .NET would take the defaults " +
+                      listed_paths(respelled) +
+                      " for settings that the folder has; spell them alike, or rename them");
     }
     return all;
 }

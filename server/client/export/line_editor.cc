@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <set>
 
 #include <boost/locale/encoding_utf.hpp>
 #include <spdlog/fmt/fmt.h>
@@ -18,9 +19,56 @@ void require_utf8(const std::string& name, const std::string& text) {
     }
 }
 
-// Neither Docker Compose nor a shell expands the result. `old` is the text that it replaces.
+// Returns each $NAME and ${…} of the text, and "$" for any other dollar sign without a backslash.
+std::set<std::string_view> placeholders_of(std::string_view text) {
+    const auto is_in_name = [](unsigned char letter) {
+        return std::isalnum(letter) != 0 || letter == '_';
+    };
+    std::set<std::string_view> found;
+    for (std::size_t at = 0; (at = text.find_first_of("\\$", at)) != std::string_view::npos; ++at) {
+        const std::string_view rest = text.substr(at + 1);
+        if (text[at] == '\\') {
+            ++at;
+        } else if (rest.starts_with('{')) {
+            found.insert(text.substr(at, std::min(rest.find('}'), rest.size()) + 2));
+        } else {
+            const std::string_view name(rest.begin(), std::ranges::find_if_not(rest, is_in_name));
+            found.insert(text.substr(at, name.size() + 1));
+        }
+    }
+    return found;
+}
+
+// Returns nullopt unless the value repeats a placeholder of the text `old`, which it replaces.
+std::optional<std::string> with_placeholders(const std::string& name, const std::string& value,
+                                             std::string_view old) {
+    std::set<std::string_view> known = placeholders_of(old.starts_with('\'') ? "" : old);
+    known.erase("$");
+    const std::set<std::string_view> wanted = placeholders_of(value);
+    if (std::ranges::none_of(wanted, [&](std::string_view each) { return known.contains(each); })) {
+        return std::nullopt;
+    }
+    if (!std::ranges::includes(known, wanted) ||
+        value.find_first_of("\\\"`\r\n") != std::string::npos) {
+        throw Failure(server::in_quotes(name) +
+                      " has a placeholder of the file, and also text that needs other quotes; make "
+                      "this change in the file by hand");
+    }
+    return '"' + value + '"';
+}
+
+// The readers are Docker Compose, shells, python-dotenv and npm's dotenv. They agree on no escape.
+void require_agreement(bool agree, const std::string& name) {
+    if (!agree) {
+        throw Failure(server::in_quotes(name) +
+                      " has no spelling that all readers of .env files agree on; use cairn run, or "
+                      "add --compose-quoting if only Docker Compose reads the file");
+    }
+}
+
+// `old` is the text that the result replaces. Only placeholders of that text are expanded.
 std::string env_value(const std::string& name, const std::string& value, std::string_view old,
-                      bool has_returns) {
+                      bool has_returns, bool quotes_for_compose) {
     const auto has = [&value](std::string_view part) {
         return value.find(part) != std::string::npos;
     };
@@ -30,6 +78,9 @@ std::string env_value(const std::string& name, const std::string& value, std::st
                    std::string_view::npos;
     };
     require_utf8(name, value);
+    if (std::optional<std::string> text = with_placeholders(name, value, old)) {
+        return *std::move(text);
+    }
     if (!old.starts_with('"') && !old.starts_with('\'') && !value.empty() &&
         std::ranges::all_of(value, is_safe)) {
         return value;
@@ -44,6 +95,8 @@ std::string env_value(const std::string& name, const std::string& value, std::st
         (has("\\\\") || (old.starts_with('"') && !has("\"") && !has("\\"))) && !has("$") &&
         !has("`");
     if (!prefers_double && !has("'") && !has("\r") && !needs_one_line && !value.ends_with('\\')) {
+        // python-dotenv expands ${…} even in single quotes.
+        require_agreement(quotes_for_compose || (!has("${") && !has("\\\\")), name);
         return "'" + value + "'";
     }
     if (has("`")) {
@@ -51,6 +104,11 @@ std::string env_value(const std::string& name, const std::string& value, std::st
                       " needs double quotes in a .env file, where a shell would run its backtick "
                       "as a command; use cairn run, or another format");
     }
+    // Only shells don't know \n, and they can't read a file that has it already, or is from
+    // Windows.
+    require_agreement(quotes_for_compose ||
+                          (value.find_first_of("\\\"$\r") == std::string::npos && !has("\n\ufeff")),
+                      name);
     std::string out = "\"";
     for (const char letter : value) {
         const std::size_t at =
@@ -80,42 +138,41 @@ std::string property_text(const std::string& name, const std::string& text, bool
     return out;
 }
 
-std::string assignment(const ParsedFile& file, const std::string& name, const std::string& value) {
+std::string assignment(const ParsedFile& file, const std::string& name, const std::string& value,
+                       bool quotes_for_compose) {
     return file.format() == Format::env
-               ? name + "=" + env_value(name, value, "", file.has_returns())
+               ? name + "=" + env_value(name, value, "", file.has_returns(), quotes_for_compose)
                : property_text(name, name, true) + "=" + property_text(name, value, false);
 }
 
 void update_line(const ParsedFile& file, const Entry& entry, const std::string& value,
-                 TextEdits& edits) {
+                 bool quotes_for_compose, TextEdits& edits) {
     const TextSpan span = entry.value_span;
     const std::string_view start = TextSpan{entry.name_offset, span.begin}.in(edits.text());
     const std::string_view old = span.in(edits.text());
     if (file.format() == Format::env) {
-        if (!old.starts_with('\'') && old.find("${") != std::string_view::npos &&
-            value.find("${") != std::string::npos) {
-            complain("warning: the new value of " + server::in_quotes(entry.name) +
-                     " is written as text, so ${…} in it is no longer expanded");
-        }
-        edits.replace(span.begin, span.end,
-                      (start.ends_with(':') ? " " : "") +
-                          env_value(entry.name, value, old, file.has_returns()));
+        edits.replace(
+            span.begin, span.end,
+            (start.ends_with(':') ? " " : "") +
+                env_value(entry.name, value, old, file.has_returns(), quotes_for_compose));
     } else if (start.find('\\') == std::string_view::npos
                    ? fsm::is_valid_utf8(start) && start != entry.name
                    : start.ends_with('=') && !entry.name.ends_with('=') &&
                          start.find('\n') == std::string_view::npos) {
         edits.replace(span.begin, span.end, property_text(entry.name, value, false));
     } else {  // the name has no separator, or its end is in doubt
-        edits.replace(entry.name_offset, span.end, assignment(file, entry.name, value));
+        edits.replace(entry.name_offset, span.end,
+                      assignment(file, entry.name, value, quotes_for_compose));
     }
 }
 
 }  // namespace
 
-void edit_lines(const ParsedFile& file, const Changes& changes, TextEdits& edits) {
+void edit_lines(const ParsedFile& file, const Changes& changes, bool quotes_for_compose,
+                TextEdits& edits) {
     const std::vector<Entry>& entries = file.entries();
     for (const auto& [ordinal, value] : changes.updated) {
-        update_line(file, entries[ordinal], value.bytes, edits);
+        update_line(file, entries[ordinal], value.bytes, quotes_for_compose, edits);
     }
     for (const std::size_t ordinal : changes.removed) {
         edits.remove_lines(entries[ordinal].name_offset, entries[ordinal].value_span.end);
@@ -141,8 +198,8 @@ void edit_lines(const ParsedFile& file, const Changes& changes, TextEdits& edits
             is_exported = file.format() == Format::env &&
                           edits.text().substr(previous.name_offset).starts_with("export ");
         }
-        edits.insert_lines(
-            at, (is_exported ? "export " : "") + assignment(file, name, value.bytes) + "\n");
+        edits.insert_lines(at, (is_exported ? "export " : "") +
+                                   assignment(file, name, value.bytes, quotes_for_compose) + "\n");
     }
 }
 

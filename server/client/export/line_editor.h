@@ -6,7 +6,9 @@
 namespace cairn::client::exporting {
 
 // The values of `changes` are written as they are. Throws Failure for one that the format can't
-// have as plain text.
-void edit_lines(const ParsedFile& file, const Changes& changes, TextEdits& edits);
+// have as plain text. In a .env file, all common readers must agree on the text, unless
+// `quotes_for_compose` is set.
+void edit_lines(const ParsedFile& file, const Changes& changes, bool quotes_for_compose,
+                TextEdits& edits);
 
 }  // namespace cairn::client::exporting

@@ -8,9 +8,9 @@
 
 #include "server/client/export/defaults.h"
 #include "server/client/export/file_diff.h"
+#include "server/client/export/reader_checks.h"
 #include "server/client/export/settings_text.h"
 #include "server/client/export/value_types.h"
-#include "server/client/export/warnings.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/export_folder.h"
 #include "server/client/files/git_ignored.h"
@@ -28,16 +28,18 @@ class SettingsExport {
           folders_(std::move(folders)),
           text_{.format = options.format.value_or(Format::json),
                 .prefix = folder_.prefix,
-                .profiles = {.names = options.profiles, .refuses_unknown = true}} {}
+                .profiles = {.names = options.profiles, .refuses_unknown = true},
+                .allows_shared = options.allows_shared,
+                .allows_placeholders = options.allows_placeholders,
+                .quotes_for_compose = options.quotes_for_compose} {}
 
     int run(Session& session) {
         read_template();
         Values values = take_excluded();
         std::set<std::string> excluded;
         std::ranges::for_each(values, [&](const auto& each) { excluded.insert(each.first); });
-        // The likely cause is a misspelled prefix, or a cluster without its data.
-        if (!options_.output.empty() && !folder_.allow_empty &&
-            std::ranges::all_of(folders_, &Values::empty)) {
+        // A pattern can exclude all values.
+        if (!folder_.allow_empty && std::ranges::all_of(folders_, &Values::empty)) {
             throw Failure("nothing was written; to write an empty document, add --allow-empty");
         }
         if (folder_.dry_run) {
@@ -52,36 +54,26 @@ class SettingsExport {
                 make_strings(excluded, values);
             }
         }
-        warn_of_compose_variables(
-            options_.output.empty() ? options_.template_path : options_.output, file_.get(), values,
-            text_);
+        check_compose_variables(options_.output.empty() ? options_.template_path : options_.output,
+                                file_.get(), values, text_);
         std::string bytes = is_edited_ ? edited_text(*file_, selected_, std::move(values), text_)
                                        : sorted_text(std::move(values), text_);
         return options_.output.empty() ? printed(bytes) : write(std::move(bytes), session);
     }
 
  private:
-    // Returns null if there is no such file, or else if it has no settings, after a warning.
+    // Returns null if there is no such file. Throws Failure if it can't be read as settings.
     std::unique_ptr<ParsedFile> read_output() const {
         std::error_code unknown;  // export_folder() reports a path that it can't use
         if (!std::filesystem::is_regular_file(options_.output, unknown)) {
             return nullptr;
         }
-        bool may_be_utf16 = false;
         try {
-            std::string bytes = read_value(options_.output, document_bytes_max());
-            may_be_utf16 = bytes.find('\0') != std::string::npos;
-            return std::make_unique<ParsedFile>(options_.output, std::move(bytes), text_.format);
+            return std::make_unique<ParsedFile>(
+                options_.output, read_value(options_.output, document_bytes_max()), text_.format);
         } catch (const Failure& failure) {
-            // With these options, the user counts on parts of the file to stay.
-            if (options_.template_path.empty() &&
-                (may_be_utf16 || !folder_.excluded.empty() || !options_.profiles.empty())) {
-                throw Failure(std::string(failure.what()) + "; nothing was written");
-            }
-            complain(std::string("warning: the export replaces the whole file, because it can't be "
-                                 "read as settings: ") +
-                     failure.what());
-            return nullptr;
+            throw Failure(std::string(failure.what()) +
+                          "; nothing was written; to replace the file, delete it first");
         }
     }
 
@@ -92,11 +84,12 @@ class SettingsExport {
             text_.format = file_->format();
             is_edited_ = true;
         } else if (file_ = read_output(); file_) {
-            // An export of these values would have other names.
+            // Without a template, an export would change or refuse these names.
             const bool has_other_names =
-                text_.format == Format::env &&
                 std::ranges::any_of(file_->entries(), [&](const Entry& entry) {
-                    return variable_name(entry.name, options_.variables.style) != entry.name;
+                    return text_.format == Format::env
+                               ? variable_name(entry.name, options_.variables.style) != entry.name
+                               : text_.format == Format::properties && has_slash(entry);
                 });
             is_edited_ = !file_->bytes().empty() && (has_other_names || !is_sorted_text(*file_));
         }
@@ -194,8 +187,12 @@ class SettingsExport {
         if (bytes.size() > document_bytes_max()) {
             return "    the file is too large to compare\n";
         }
-        const std::unique_ptr<ParsedFile> other =
-            options_.template_path.empty() ? nullptr : read_output();
+        std::unique_ptr<ParsedFile> other;
+        try {
+            other = options_.template_path.empty() ? nullptr : read_output();
+        } catch (const Failure&) {  // with --template, the output's old content doesn't matter
+            return "    the file can't be read as settings, so its lines aren't compared\n";
+        }
         const ParsedFile* const before = options_.template_path.empty() ? file_.get() : other.get();
         const ParsedFile empty("", "", text_.format);
         return file_diff(before != nullptr ? *before : empty, ParsedFile(name, bytes, text_.format),

@@ -20,6 +20,10 @@ struct SettingsOptions {
     std::string output;            // empty: standard output
     std::vector<std::string> profiles;
     bool as_strings = false;
+    // See TextOptions for these three.
+    bool allows_shared = false;
+    bool allows_placeholders = false;
+    bool quotes_for_compose = false;
     VariableOptions variables;  // its prefixes count for every format
 };
 

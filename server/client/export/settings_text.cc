@@ -9,10 +9,11 @@
 #include "server/client/documents/literals.h"
 #include "server/client/documents/setting.h"
 #include "server/client/export/line_editor.h"
+#include "server/client/export/profile_documents.h"
+#include "server/client/export/reader_checks.h"
 #include "server/client/export/same_meaning.h"
 #include "server/client/export/tree_builder.h"
 #include "server/client/export/tree_editor.h"
-#include "server/client/export/warnings.h"
 #include "server/client/files/git_ignored.h"
 #include "server/client/values/listing.h"
 
@@ -88,6 +89,9 @@ Changes find_changes(const ParsedFile& file, const Selection& selected, const Va
                       " applies; choose one with --profile");
     }
     remove_missing(file, selected, values, options.profiles, changes);
+    if (!options.profiles.names.empty() && !options.allows_shared) {
+        move_to_own_documents(file, selected, values, options, changes);
+    }
     return changes;
 }
 
@@ -124,7 +128,7 @@ void check_values(const ParsedFile& result, const Values& values, const TextOpti
     }
 }
 
-std::string text_with_lines(const ParsedFile& file, Changes changes) {
+std::string text_with_lines(const ParsedFile& file, Changes changes, bool quotes_for_compose) {
     if (file.format() == Format::properties) {  // variables have been read as settings already
         const auto read = [](std::string& bytes) {
             bytes = setting_text(bytes).empty() ? bytes : flat_setting(bytes);
@@ -133,7 +137,7 @@ std::string text_with_lines(const ParsedFile& file, Changes changes) {
         std::ranges::for_each(changes.added, [&](auto& value) { read(value.second.bytes); });
     }
     TextEdits edits(file.text());
-    edit_lines(file, changes, edits);
+    edit_lines(file, changes, quotes_for_compose, edits);
     return file.edited(edits);
 }
 
@@ -145,19 +149,17 @@ class NestedEdit {
 
     std::unique_ptr<ParsedFile> run() {
         // The lines after a block of text can become part of it. The second attempt quotes it.
-        for (int attempt = 0; attempt < 2; ++attempt) {
-            if (auto result = read(text(false))) {
-                warn_of_copied_merges();
-                return *std::move(result);
-            }
-        }
-        auto result = read(text(true));
+        auto result = read(text());
         if (!result) {
-            throw Failure("nothing was written, because " + result.error().text);
+            result = read(text());
         }
-        complain("warning: " + server::printable(file_.path()) +
-                 " can't take this change in place; the document is written again with its types "
-                 "and order, but its comments are gone");
+        if (!result) {
+            throw Failure("nothing was written, because " + result.error().text +
+                          "; make this change in " +
+                          server::printable(file_.path().empty() ? "the template" : file_.path()) +
+                          " by hand");
+        }
+        warn_of_copied_merges();
         return *std::move(result);
     }
 
@@ -170,7 +172,7 @@ class NestedEdit {
         }
     }
 
-    std::string text(bool rewrites) {
+    std::string text() {
         const Roots& roots = file_.document().roots();
         TextEdits edits(file_.text());
         if (roots.empty()) {
@@ -181,13 +183,7 @@ class NestedEdit {
             if (&old == wanted_[i]) {
                 continue;
             }
-            if (rewrites) {
-                const bool is_yaml = syntax_ == Syntax::yaml;
-                const std::size_t begin = is_yaml ? old.span.begin : 0;
-                edits.insert_lines(begin, document_text(syntax_, *wanted_[i]));
-                edits.replace(begin, is_yaml ? edits.next_line(old.span.end) : file_.text().size(),
-                              "");
-            } else if (syntax_ == Syntax::yaml) {
+            if (syntax_ == Syntax::yaml) {
                 copied_merges_.merge(edit_yaml(old, *wanted_[i], requoted_, edits));
             } else {
                 (syntax_ == Syntax::json ? edit_json : edit_toml)(old, *wanted_[i], edits);
@@ -202,7 +198,8 @@ class NestedEdit {
         try {
             result = std::make_unique<ParsedFile>(result_name, std::move(bytes), file_.format());
         } catch (const Failure& failure) {
-            return server::Error::invalid(std::string("it would be invalid: ") + failure.what());
+            return server::Error::invalid(std::string("the edited file would be invalid (") +
+                                          failure.what() + ")");
         }
         requoted_.clear();
         const bool is_same =
@@ -213,9 +210,7 @@ class NestedEdit {
                                          return have_same_meaning(syntax_, *a, *b, &requoted_);
                                      });
         if (!is_same || !requoted_.empty()) {
-            return server::Error::invalid(
-                "the export would have other types or another order; make this change in the file "
-                "by hand");
+            return server::Error::invalid("the export would have other types or another order");
         }
         return result;
     }
@@ -233,7 +228,9 @@ std::string sorted_text(Values values, const TextOptions& options) {
     const std::optional<Syntax> syntax = syntax_of(options.format);
     if (!syntax) {
         return edited_text(ParsedFile("", "", options.format), {}, std::move(values),
-                           {.format = options.format, .prefix = options.prefix});
+                           {.format = options.format,
+                            .prefix = options.prefix,
+                            .quotes_for_compose = options.quotes_for_compose});
     }
     TreeBuilder builder(*syntax, options.prefix);
     drop_filled_tables({}, values);
@@ -246,7 +243,6 @@ std::string sorted_text(Values values, const TextOptions& options) {
         throw Failure("nothing was written, because this format can't represent the values" +
                       (error ? ": " + error->text : ""));
     }
-    warn_of_doubtful_keys(builder, false);
     return text;
 }
 
@@ -262,8 +258,9 @@ bool is_sorted_text(const ParsedFile& file) {
     const std::optional<Syntax> syntax = syntax_of(file.format());
     try {
         return file.bytes() ==
-               (syntax ? document_text(*syntax, TreeBuilder(*syntax, "").build(values))
-                       : text_with_lines(ParsedFile("", "", file.format()), {.added = values}));
+               (syntax
+                    ? document_text(*syntax, TreeBuilder(*syntax, "").build(values))
+                    : text_with_lines(ParsedFile("", "", file.format()), {.added = values}, false));
     } catch (const Failure&) {
         return false;  // only a template can have these values
     }
@@ -282,17 +279,19 @@ std::string edited_text(const ParsedFile& file, const Selection& selected, Value
     if (const std::optional<Syntax> syntax = syntax_of(file.format())) {
         TreeBuilder builder(*syntax, options.prefix);
         result = NestedEdit(file, *syntax, builder.revise(file, changes)).run();
-        warn_of_doubtful_keys(builder, true);
     } else {
-        result = std::make_unique<ParsedFile>(result_name, text_with_lines(file, changes),
-                                              file.format());
-        warn_of_slashes(changes.added, options);
+        result = std::make_unique<ParsedFile>(
+            result_name, text_with_lines(file, changes, options.quotes_for_compose), file.format());
         if (file.format() == Format::env) {
-            warn_of_dotenv_parsers(file, *result);
+            check_closing_quotes(file, *result, options);
+        } else {
+            check_property_keys(file, changes.added, options);
         }
     }
     check_values(*result, values, options);
-    warn_of_other_profiles(file, *result, options);
+    if (!options.allows_shared) {
+        check_other_profiles(file, *result, options);
+    }
     return result->bytes();
 }
 

@@ -13,6 +13,9 @@ struct TextOptions {
     Format format = Format::json;
     std::string prefix;  // only messages show it
     importing::Profiles profiles;
+    bool allows_shared = false;        // a change may reach other profiles
+    bool allows_placeholders = false;  // a value may add a variable to a file of Docker Compose
+    bool quotes_for_compose = false;   // other readers of a .env file may get other values
 };
 
 // Returns a file with sorted keys. For .env, `values` has the names of the variables.

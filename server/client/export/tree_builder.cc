@@ -33,6 +33,7 @@ class SlashedKeys {
  public:
     explicit SlashedKeys(const DocumentNode& table) {
         for (const Member& member : table.members) {
+            is_flat_ = is_flat_ && !member.node->is_folder();
             if (member.key.find('/') != std::string::npos) {
                 exist_ = true;
                 if (member.node->is_folder()) {
@@ -44,6 +45,12 @@ class SlashedKeys {
 
     bool exist() const { return exist_; }
 
+    // Whether the examples show where the key at the start of `rest` ends.
+    bool explain(std::string_view rest) const {
+        const std::size_t end = end_of_key(rest, 0);
+        return is_flat_ || (end != std::string_view::npos && is_inner_key(rest, end));
+    }
+
     // Returns the offset of the slash after the key that begins at `begin`, or npos.
     std::size_t end_of_key(std::string_view name, std::size_t begin) const {
         if (!exist_) {
@@ -53,7 +60,7 @@ class SlashedKeys {
         for (std::size_t end = begin;
              !inner_.empty() && (end = name.find('/', end + 1)) != std::string_view::npos;) {
             last = end;
-            if (inner_.contains(name.substr(end + 1, name.find('/', end + 1) - end - 1))) {
+            if (is_inner_key(name, end)) {
                 break;
             }
         }
@@ -61,7 +68,12 @@ class SlashedKeys {
     }
 
  private:
+    bool is_inner_key(std::string_view name, std::size_t slash) const {
+        return inner_.contains(name.substr(slash + 1, name.find('/', slash + 1) - slash - 1));
+    }
+
     bool exist_ = false;
+    bool is_flat_ = true;  // the table has no inner tables
     MembersByKey inner_;
 };
 
@@ -116,9 +128,13 @@ std::vector<Member> TreeBuilder::new_members(const DocumentNode& table, const st
             begin = end + 1;
         }
         const std::string_view rest = name.substr(folder.size());
-        if (rest.starts_with('/') ||
-            rest.find(slashed.exist() || is_below_slash ? "/" : "//") != std::string_view::npos) {
-            doubtful_keys_.insert(prefix_ + value->first);
+        const bool is_in_doubt =
+            slashed.exist() ? rest.find('/') != std::string_view::npos && !slashed.explain(rest)
+                            : rest.starts_with('/') ||
+                                  rest.find(is_below_slash ? "/" : "//") != std::string_view::npos;
+        if (is_in_doubt) {
+            refuse(value->first,
+                   "has a slash that may be part of a key; use a template that has the key");
         }
         tables.emplace_hint(tables.end(), name, nullptr);
         // A value with a JSON map takes the place of the table that an earlier export made of it.

@@ -1,10 +1,9 @@
 // Builds the trees that an export of nested settings must have. It knows nothing of their text.
 //
-// For one thread. Throws Failure for values that the syntax can't have.
+// For one thread. Throws Failure for values that the syntax can't have, or whose keys are in doubt.
 #pragma once
 
 #include <map>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -23,9 +22,6 @@ class TreeBuilder {
     // Returns a tree for each root of the file. An unchanged part is the file's own node. A changed
     // list or table is a copy with its style; a new one has Style::any.
     std::vector<const DocumentNode*> revise(const ParsedFile& file, const Changes& changes);
-
-    // The values in whose name a slash may or may not separate two keys.
-    const std::set<std::string>& doubtful_keys() const { return doubtful_keys_; }
 
  private:
     using Additions = std::vector<const Values::value_type*>;
@@ -46,7 +42,6 @@ class TreeBuilder {
     std::map<std::pair<std::size_t, std::string>, Additions> additions_;
     std::size_t root_ = 0;     // the position of the root that is being revised
     std::size_t ordinal_ = 0;  // of the next setting
-    std::set<std::string> doubtful_keys_;
 };
 
 }  // namespace cairn::client::exporting

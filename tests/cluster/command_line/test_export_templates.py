@@ -75,10 +75,10 @@ def test_an_edit_changes_only_its_setting(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     for file, before, values, after in EDITS:
         text, output = folder.edit(file, before, values)
-        assert text == after and "comments are gone" not in output, (before, text, output)
+        assert text == after, (before, text, output)
         folder.cairn("export", name, "--output", folder.home / file, "--dry-run")
-    text, output = folder.edit("a.yaml", "z: False # c\n? a\n---\nb: 1 # d\n", {"a": "1"})
-    assert text == "z: False\na: 1\n---\nb: 1 # d\n" and "comments are gone" in output
+    text, output = folder.edit("a.yaml", "z: False # c\n? a\n---\nb: 1 # d\n", {"a": "1"}, status=1)
+    assert text == "z: False # c\n? a\n---\nb: 1 # d\n" and "by hand" in output
 
 
 def test_each_form_of_a_setting_can_replace_each_other(cluster, directory, name):
@@ -136,9 +136,13 @@ def test_a_change_goes_into_the_document_that_supplies_it(cluster, directory, na
     for file, line in (("a.yaml", "---"), ("a.properties", "#---")):
         text = f"a: 1\nmax-b: 2\nc: 3\n{line}\n{ON}: prod\nmaxB: 4\nc: 5\n{line}\n{ON}: dev\nc: 6\n"
         added = "d: 9\n" if file == "a.yaml" else "d=9\n"
-        assert folder.edit(file, text, {"a": "7", "max-b": "8", "c": None, "d": "9"}, "--profile", "prod")[0] == (
-            f"a: 7\nmax-b: 2\n{line}\n{ON}: prod\nmaxB: 8\n{added}{line}\n{ON}: dev\nc: 6\n")
-        assert folder.edit(file, text, {"c": None, "d": "9"})[0] == text.replace("c: 3\n", added)
+        assert folder.edit(file, text, {"max-b": "8", "d": "9"}, "--profile", "prod")[0] == (
+            text.replace("maxB: 4\nc: 5\n", f"maxB: 8\nc: 5\n{added}"))
+        for more, after in ((("--profile", "prod"), text.replace("c: 3\n", "").replace("c: 5\n", added)),
+                            ((), text.replace("c: 3\n", added))):
+            folder.sync(file, text, "--prune", *more)
+            folder.change({"c": None, "d": "9"})
+            assert folder.export("--template", str(folder.home / file), "--allow-shared", *more) == after
         assert '"prd"' in folder.cairn("export", name, "--output", folder.home / file, "--profile", "prd", status=1)
         # This setting would make another document apply.
         after, output = folder.edit(file, text, {"spring.profiles.include": "dev"}, status=1)
@@ -154,8 +158,8 @@ def test_which_files_are_templates(cluster, directory, name):
             assert (folder.home / f"own.{kind}").read_text() == folder.export("--format", kind)
     (broken := folder.home / "broken.yaml").write_text("a: [")
     assert "broken.yaml:1" in folder.cairn("export", name, "--template", broken, status=1)
-    assert "nothing was written" in folder.cairn("export", name, "--output", broken, "--exclude", "a", status=1)
-    assert "can't be read as settings" in folder.cairn("export", name, "--output", broken)
+    broken.unlink()
+    folder.cairn("export", name, "--output", broken)
     assert broken.read_text() == "a: 1\nz: 2\n"
     folder.cairn("export", name, "--output", broken, "--strings")
     assert broken.read_text() == 'a: "1"\nz: "2"\n'
@@ -173,12 +177,13 @@ def test_which_files_are_templates(cluster, directory, name):
 
 def test_a_value_stays_text_in_flat_formats_and_toml(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    texts = (*STRINGS, "a\nB=1", "$(touch ran)", "`touch ran`", "'$HOME'", "a\\\\b\\", "a\n[b]\nc=1")
+    texts = (*STRINGS, "a\nB=1", "$(touch ran)", "`touch ran`", "'$HOME'", "a\\\\b\\c", "a\n[b]\nc=1")
     values = {f"V{number}": text for number, text in enumerate(texts) if text not in ("\0", "\r\n", "\ufeff")}
+    values = {key: text + "." * text.endswith("\\") for key, text in values.items()} | {"Z": "a\\\\b\\"}
     folder.change(values)
     assert tomllib.loads(folder.export("--format", "toml", "--strings")) == values
-    for file in ("a.properties", "a.env"):
-        assert ("parsers disagree" in folder.cairn("export", name, "--output", folder.home / file)) == (file == "a.env")
+    for file, *more in (("a.properties",), ("a.env", "--compose-quoting")):
+        folder.cairn("export", name, "--output", folder.home / file, *more)
         folder.cairn("sync", folder.home / file, name, "--prune", "--dry-run")
     shown = subprocess.check_output(["/bin/sh", "-ac", ". ./a.env; unset PWD; /usr/bin/env -0"], cwd=directory, env={})
     assert dict(line.split("=", 1) for line in shown.decode().split("\0")[:-1]).items() >= values.items()

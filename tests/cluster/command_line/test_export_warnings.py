@@ -1,4 +1,4 @@
-"""An export changes nothing for other readers without a word."""
+"""An export gives other readers the right settings, or writes nothing."""
 import re
 
 import yaml
@@ -81,24 +81,115 @@ def test_a_copied_scalar_keeps_its_bytes(cluster, directory, name):
     assert folder.edit("a.yaml", before, {"a/pool": other})[0] == f"a: &x\n  pool: {other}\nb: {{<<: *x, pool: '{POOL}'}}\n"
 
 
-def test_a_change_of_a_shared_document_names_whom_it_reaches(cluster, directory, name):
+def refusal(folder, file, text, values, *more):
+    """Returns the message of an export that must fail, and leave the file alone."""
+    after, output = folder.edit(file, text, values, *more, status=1)
+    assert after == text
+    return output
+
+
+def test_an_export_keeps_a_file_that_it_cannot_read(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    for file, line in (("a.yaml", "---"), ("a.properties", "#---")):
+    folder.change({"a": "1"})
+    for file, text in (("a.yaml", "bucket: !Ref Bucket\n"), ("a.json", "{"), ("a.toml", "a ="), ("a.env", "source b\n")):
+        (path := folder.home / file).write_text(text)
+        for more in ((), ("--dry-run",)):
+            assert "delete it first" in folder.cairn("export", name, "--output", path, *more, status=1)
+        assert path.read_text() == text
+    (template := folder.home / "template.yaml").write_text("a: 0 # c\n")
+    words = ("export", name, "--template", template, "--output", folder.home / "a.yaml")
+    assert "aren't compared" in folder.cairn(*words, "--dry-run", "--diff", status=4)
+    folder.cairn(*words)
+    assert (folder.home / "a.yaml").read_text() == "a: 1 # c\n"
+
+
+def test_a_change_for_one_profile_reaches_no_other(cluster, directory, name):
+    folder, prod = Folder(cluster, directory, name), ("--profile", "prod")
+    for file, line, added in (("a.yaml", "---", "a: 5\n"), ("a.properties", "#---", "a=5\n")):
         text = f"a: 1\nb: 2\n{line}\n{ON}: prod\nb: 3\n{line}\n{ON}: dev | test\nc: 4\n"
-        output = folder.edit(file, text, {"a": "5", "b": "6"}, "--profile", "prod")[1]
-        assert named(output, "shared document") == ["a", "default", "dev", "test"], output
-        assert "warning" not in folder.edit(file, text, {"b": "6"}, "--profile", "prod")[1]
-        output = folder.cairn("export", name, "--output", folder.home / file)
-        assert named(output, "add --profile") == ["b", "default", "dev", "test"], output
-        assert "warning" not in folder.edit(file, f"{ON}: prod\nb: 3\n", {"b": "6"}, "--profile", "prod")[1]
+        after, output = folder.edit(file, text, {"a": "5", "b": "6"}, *prod)
+        assert after == text.replace("b: 3\n", f"b: 6\n{added}") and "warning" not in output, after
+        folder.sync(file, after, *prod, "--prune", "--dry-run")
+        folder.cairn("export", name, "--output", folder.home / file, *prod, "--dry-run")
+        assert 'the profiles "default", "dev", "test"' in refusal(folder, file, text, {"a": None}, *prod)
+        assert 'the profile "test"' in refusal(folder, file, text, {"c": "5"}, "--profile", "dev")
+        for more in (prod, ()):
+            folder.sync(file, text, "--prune", *more)
+            folder.change({"a": "5"})
+            folder.cairn("export", name, "--output", folder.home / file, "--allow-shared", *more)
+            assert (folder.home / file).read_text() == text.replace("a: 1", "a: 5")
+        assert "--profile" in refusal(folder, file, text, {"a": "5"})
+        assert "would also reach" not in refusal(folder, file, f"{ON}: prod\nb: 3\n{line}\na: 1\n{line}\n{ON}: dev\n",
+                                                 {"a": "5"}, *prod)  # the shared document comes last, and wins
+        assert folder.edit(file, f"{ON}: prod\nb: 3\n", {"b": "6"}, *prod)[0] == f"{ON}: prod\nb: 6\n"
 
 
-def test_a_new_variable_in_a_compose_file_is_named(cluster, directory, name):
+def test_a_profile_overrides_maps_and_whole_lists(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    before = "services:\n  db:\n    image: a:${TAG}\n    user: a\n    command: [$A]\n    price: x\n    home: $HOME\n"
-    changes = {"image": "b:${TAG}", "user": "pa$word", "command": '["$A","\\u0024A"]', "price": "$$a 5$ $1"}
+    maps = f"db:\n  url: a\n  pin: x\nlabels: {{}}\ncors:\n  '[/a]': b\n---\n{ON}: prod\n"
+    items = f"l[0]=a\nl[1]=b\n#---\n{ON}=prod\n"
+    for file, text, values, added in (
+            ("a.yaml", maps, {"db/url": "b", "db/pin": "12", "db/new": "1"}, 'db:\n  new: 1\n  pin: "12"\n  url: b\n'),
+            ("a.yaml", maps, {"labels": None, "labels/a": "b"}, "labels:\n  a: b\n"),
+            ("a.properties", items, {"l[1]": "c"}, "l[0]=a\nl[1]=c\n"),
+            ("a.properties", items, {"l[2]": "c"}, "l[0]=a\nl[1]=b\nl[2]=c\n"),
+            ("a.properties", items, {"l[1]": None}, "l[0]=a\n")):
+        assert folder.edit(file, text, values, "--profile", "prod")[0] == text + added
+        folder.sync(file, text + added, "--profile", "prod", "--prune", "--dry-run")
+    assert "part of a key" in refusal(folder, "a.yaml", maps, {"cors/[/a]": "c"}, "--profile", "prod")
+
+
+def test_a_value_adds_no_variable_to_a_compose_file(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    before = "services:\n  db:\n    image: a:${TAG}\n    user: a\n    command: [$A]\n    home: $HOME\n"
     for file in ("compose.yaml", "stack.yml"):
-        text, output = folder.edit(file, before, {f"services/db/{key}": value for key, value in changes.items()})
-        assert "user: pa$word" in text and named(output, "Compose") == ["services/db/command", "services/db/user"], output
-        assert "warning" not in folder.cairn("export", name, "--output", folder.home / file)
-    assert "warning" not in folder.edit("composer.yaml", "a: x # c\n", {"a": "pa$word"})[1]
+        for key, value in (("user", "pa$word"), ("command", '["$A","\\u0024B"]')):
+            output = refusal(folder, file, before, {f"services/db/{key}": value})
+            assert f'services/db/{key}"' in output and "$$" in output and "word" not in output, output
+        folder.cairn("export", name, "--output", folder.home / file, "--allow-placeholders")
+        text = folder.edit(file, before, {"services/db/image": "b:${TAG}", "services/db/user": "pa$$word"})[0]
+        assert text == before.replace("a:${", "b:${").replace("user: a", "user: pa$$word")
+        folder.sync(file, text, "--prune", "--dry-run")
+    assert folder.edit("composer.yaml", "a: x # c\n", {"a": "pa$word"})[0] == "a: pa$word # c\n"
+
+
+def test_an_env_file_has_only_spellings_that_all_readers_agree_on(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for value in ("C:\\my dir\\", "a\\\\b", "${A}", "it's $5", "'\"", "a\r\nb"):
+        assert "--compose-quoting" in refusal(folder, "a.env", "A=1 # c\n", {"A": value})
+        folder.cairn("export", name, "--output", folder.home / "a.env", "--compose-quoting")
+        folder.cairn("sync", folder.home / "a.env", name, "--dry-run")
+    lines = "it's\nADMIN=true\n"
+    folder.change({"A": "C:\\my dir\\", "B": lines})
+    for more in ((), ("--compose-quoting",)):
+        assert "ADMIN" not in folder.cairn("export", name, "--format", "env", *more, status=1)
+    for value in (lines, "it's"):
+        assert "python-dotenv" in refusal(folder, "a.env", 'A="a\\\\"\nB=1\n', {"B": value})
+    refusal(folder, "a.env", "A='a\\'\nB=1\n", {"B": "a\nADMIN=true\n"})
+
+
+def test_a_placeholder_of_an_env_file_stays_one(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for old, value, new in (("${H}/a", "${H}/b c", '"${H}/b c"'), ('"$H/a"', "$H/b", '"$H/b"'),
+                            ("$H", "pa$word", "'pa$word'"), ("'$H/a'", "$H/b", "'$H/b'")):
+        assert folder.edit("a.env", f"A={old} # c\n", {"A": value})[0] == f"A={new} # c\n"
+        folder.cairn("sync", folder.home / "a.env", name, "--dry-run")
+    for value in ("${H}$B", "${H}$(a)", "${H}`a`", '${H}"\nB=1', "${H}${H:-a}"):
+        assert "by hand" in refusal(folder, "a.env", "A=${H}\n", {"A": value})
+
+
+def test_an_export_guesses_no_keys(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    for key in ("paths//a/v2/get", "paths//b/post/id", "new//c"):
+        assert "part of a key" in refusal(folder, "a.yaml", "paths:\n  /a:\n    get: 1\n", {key: "2"})
+    assert "part of a key" in folder.cairn("export", name, "--format", "json", status=1)
+    assert "with dots" in refusal(folder, "a.properties", "a=1\n", {"db/host": "b"})
+    assert folder.edit("a.properties", "a/b=1\n", {"c/d": "2"})[0] == "a/b=1\nc/d=2\n"
+
+
+def test_a_misspelled_folder_prints_no_settings(cluster, directory, name):
+    folder = Folder(cluster, directory, name)
+    folder.change({"a": "1"})
+    for words in ((f"{name}-typo",), (f"{name}-typo", "--defaults", name), (name, "--defaults", f"{name}-typo")):
+        assert "-typo" in folder.cairn("export", *words, "--format", "json", status=1)
+        folder.cairn("export", *words, "--format", "json", "--allow-empty")

@@ -44,13 +44,14 @@ def test_only_the_report_of_drift_is_tolerant(cluster, directory, name):
 def test_own_settings_win_over_defaults(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     for own, shared in (({"labels": {"a": 1}}, {"labels": {}}), ({"db": "none"}, {"db": {"host": "a"}}),
-                        ({"server.port": 1}, {"server": {"port": 2}}), ({"a": {"maxSize": 1}}, {"a.max-size": 2}),
-                        ({"Db:Host": 1}, {"db": {"host": 2}}), ({"l": [1]}, {"l[0]": 2, "l[1]": 3})):
+                        ({"server.port": 1}, {"server": {"port": 2}}), ({"l": [1]}, {"l[0]": 2, "l[1]": 3})):
         folder.sync("a.json", json.dumps({"own": own, "all": shared | {"server.port.x": 1}}), "--prune")
         exported = folder.export("--format", "json", "--defaults", f"{name}/all", below="own")
         assert json.loads(exported) == own | {"server.port.x": 1}
-    folder.sync("a.yaml", "own: {web-1: a}\nall: {web1: b}", "--prune")
-    assert 'defaults "web1"' in folder.cairn("export", f"{name}/own", "--defaults", f"{name}/all", "--format", "json")
+    for own, shared in (("web-1", "web1"), ("a/maxSize", "a.max-size"), ("Db:Host", "db/host")):
+        folder.sync("a.json", json.dumps({"own": {own: 1}, "all": {shared: 2}}), "--prune")
+        words = ("export", f"{name}/own", "--defaults", f"{name}/all", "--format", "json")
+        assert f'defaults "{shared}"' in folder.cairn(*words, status=1)
     folder.sync("a.yaml", "own: {a: {b: 1}}\nall: {a: 2, c: 3}", "--prune")
     folder.export("--dir", f"{directory}/out", "--defaults", f"{name}/all", below="own")
     assert (folder.home / "out/a/b").read_text() == "1"
@@ -85,7 +86,7 @@ def test_spring_gets_exact_keys(cluster, directory, name):
         folder.sync("a.json", json.dumps({"own": {own: "own"}, "all": {shared: "default"}}), "--prune")
         assert "default" not in folder.variables("--style", "spring", "--defaults", f"{name}/all", below="own").values()
     folder.change({f"{number}-{'x' * 4000}": "1" for number in range(20)})
-    assert "too large" in folder.cairn("run", name, "--style", "spring", "--", "true")
+    assert "too large" in folder.cairn("run", name, "--style", "spring", "--", "true", status=125)
 
 
 def test_diffs_hide_what_the_dashboard_hides(make_cluster, directory):

@@ -171,7 +171,7 @@ def check_random_edits(folder, choose, kind, text, rounds=3):
         output = folder.cairn("export", folder.prefix, "--template", file, "--output", file)
         before, text = text, file.read_bytes().decode()
         story = f"{before}\n=== {changes}\n{text}\n{output}"
-        assert meaning(kind, parse(kind, text)) == meaning(kind, documents) and "comments are gone" not in output, story
+        assert meaning(kind, parse(kind, text)) == meaning(kind, documents), story
         second = folder.export("--template", str(file))
         # Cairn's JSON has merged keys in another order than programs see. A copy gets it from the second export.
         assert second == text or ("<<" in before and parse(kind, second) == documents), story

@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "server/client/export/defaults.h"
+#include "server/client/terminal/failure.h"
 
 namespace cairn::client::exporting {
 namespace {
@@ -16,6 +17,7 @@ struct NamePair {
     std::string later;
     bool clashes_as_files;
     bool clashes_as_settings;
+    bool is_refused_as_settings = false;
 };
 
 // Each of four folders also has a value of its own, which must stay.
@@ -29,6 +31,10 @@ void check_name_pair(const NamePair& pair, std::size_t earlier, std::size_t late
                                 {{"z", {.bytes = "3"}}}};
     folders[earlier][pair.earlier].bytes = "earlier";
     folders[later][pair.later].bytes = "later";
+    if (are_settings && pair.is_refused_as_settings) {
+        CHECK_THROWS_AS(with_defaults(folders, true), Failure);
+        return;
+    }
     std::map<std::string, std::string> expected{
         {"w", "0"}, {"x", "1"}, {"y", "2"}, {"z", "3"}, {pair.earlier, "earlier"}};
     if (!(are_settings ? pair.clashes_as_settings : pair.clashes_as_files)) {
@@ -44,8 +50,8 @@ TEST_CASE("defaults: the earlier of any two folders wins each kind of clash") {
              {"db/host", "db", true, true},
              {"db", "DB/host", false, true},
              {"db.host", "db/host", false, true},
-             {"db/maxSize", "db/max-size", false, true},
-             {"Db:Host", "db/host", false, true},
+             {"db/maxSize", "db/max-size", false, true, true},
+             {"Db:Host", "db/host", false, true, true},
              {"hosts", "hosts[0]", false, true},
              {"db/host", "db/port", false, false},
              {"db", "dbs/host", false, false},
