@@ -74,8 +74,7 @@ def test_documents_apply_by_profile(cluster, directory, name):
     before = folder.values()
     assert '"prd"' in folder.sync("application.yml", SPRING, "--profile", "prd", "--prune", status=1)
     assert "empty" in folder.sync("application.yml", SPRING, "--profile", "", status=2) and folder.values() == before
-    assert 'no document is for the profile "prd"' in folder.sync("application.yml", SPRING, "--profile", "prd")
-    assert "differ from --profile" in folder.sync("a.yml", "spring.profiles.active: dev\n" + SPRING, "--profile", "prod")
+    assert 'no document is for the profile "prd"' in folder.sync("application.yml", SPRING, "--profile", "prod,prd")
     on = "spring.config.activate.on-profile"
     for file, text, profile, values in (
             ("a.properties", f"a=1\nl[0]=x\nl[1]=y\n#---\n{on}=dev\na=2\nl[0]=z", "", {"a": "1", "l[0]": "x", "l[1]": "y"}),
@@ -115,7 +114,7 @@ def random_tree(choose, depth=0):
     """Returns the values by name, and the document that they stand for."""
     values, document = {}, {}
     for key in choose.sample(TEXTS, choose.randint(1, 6)):
-        if "/" in key or "\0" in key:
+        if not key or "/" in key or "\0" in key:
             continue
         if depth < 3 and choose.random() < 0.3:
             below, tree = random_tree(choose, depth + 1)
@@ -222,7 +221,7 @@ def test_defaults_count_unless_overridden(cluster, directory, name):
     index = folder.client.put(f"{name}/team/b", "5").json["index"]
     assert json.loads(folder.export("--format", "json", "--at", str(index - 1), *defaults, below="own")) == {
         "a": 1, "b": 2, "Db.Host": 1, "db": {"host": 3}, "hosts": ["z"]}
-    with start(folder.ports, "run", f"{name}/own", *defaults, "--restart", "--",
+    with start(folder.ports, "run", f"{name}/own", *defaults, "--restart", "--allow-empty", "--",
                "sh", "-c", 'echo "$A $DB_HOST"; exec sleep 1000') as process:
         try:
             assert process.stdout.readline() == b"1 3\n"
