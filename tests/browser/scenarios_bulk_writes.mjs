@@ -1,7 +1,7 @@
 // Runs each row of bulk_writes.json against every command and dialog that writes many values.
 //
 // A row turns the folder app/ from `now` into `wanted`. Both map the start of names to [count, bytes of each value].
-// `temporary` adds values of 100 kB outside the folder. With `refusal`, the log must not grow; with `is_unsure`, `cairn import` must begin.
+// `temporary` adds values of 100 kB outside the folder. With `refusal`, the log must not grow.
 // `except` is for imports: they delete nothing, and the command keeps the order of its file.
 // A small --max-value-bytes limits a request to 77 kB, so that the changes take several transactions.
 import { execFile } from "node:child_process";
@@ -106,11 +106,11 @@ for (const [name, tool] of Object.entries(tools)) {
       const values = [];
       for await (const value of setup.client.list("app/")) values.push(value);
       const what = `${row.title}: ${error}`;
-      if (row.refusal && !(row.is_unsure && name === "cairn import")) {
+      if (row.refusal) {
         good(error.toLowerCase().includes(row.refusal), what);
         equal((await statusOf(setup.client)).commit_index, commit_index, `${what}: the log index`);
       } else {
-        good(row.is_unsure ? values.length > 0 : error === "" && exportOf(values) === exportOf(setup.wanted), what);
+        good(error === "" && exportOf(values) === exportOf(setup.wanted), what);
       }
       await admin.deleteStore(setup.store, { force: true });
     }

@@ -48,8 +48,7 @@ class ExportCommand final : public ClusterCommand {
         add_exclude(app, folder_);
         app.add_flag("--prune", folder_.prune, "Also delete files that have no value")
             ->needs("--dir");
-        app.add_flag("--allow-empty", folder_.allow_empty,
-                     "Write settings, or prune, even if a folder has no values");
+        app.add_flag("--allow-empty", folder_.allow_empty, "Export even if a folder has no values");
         app.add_flag("--dry-run", folder_.dry_run,
                      "Only show the changes; exit status 4 if there are any");
         add_diff(app, "the changed lines of --output").needs("--dry-run", "--output");
@@ -66,8 +65,9 @@ class ExportCommand final : public ClusterCommand {
         settings_.output = is_standard_output(output_) ? "" : output_;
         settings_.variables.style =
             keeps_case_ ? VariableStyle::keep_case : VariableStyle::capitals;
+        reject_if(output_.ends_with(".ini") && !is_settings(), "--output: INI isn't supported");
         reject_if(!output_.empty() && !is_settings(),
-                  "--output: the name doesn't end in .json, .yaml, .yml, .toml, .env or "
+                  "--output: the name doesn't end in .json, .jsonc, .yaml, .yml, .toml, .env or "
                   ".properties; add --format");
         reject_if(settings_.as_strings && !is_settings(),
                   "--strings requires --format or --output");
@@ -90,8 +90,8 @@ class ExportCommand final : public ClusterCommand {
                   "--defaults requires --format, --output or --dir");
         reject_if(!folder_.excluded.empty() && !is_folder(),
                   "--exclude requires --dir, --format or --output");
-        reject_if(folder_.allow_empty && !folder_.prune && !is_settings() && defaults_.empty(),
-                  "--allow-empty requires --prune, --defaults, --format or --output");
+        reject_if(folder_.allow_empty && !is_folder(),
+                  "--allow-empty requires --dir, --format or --output");
         reject_if(folder_.dry_run && folder_.directory.empty() && output_.empty(),
                   "--dry-run requires --dir or --output");
         std::error_code unknown;  // export_folder() reports a path that it can't use
@@ -119,10 +119,10 @@ class ExportCommand final : public ClusterCommand {
             return exit_done;
         }
         std::vector<StoredValues> folders = read_folders(prefixes_, request_.at, session);
-        // The likely cause is a misspelled prefix. export_folder() checks a single folder itself.
+        // The likely cause is a misspelled prefix. With --prune, export_folder() knows more.
         for (std::size_t i = 0; i < folders.size(); ++i) {
             if (folders[i].empty() && !folder_.allow_empty &&
-                (is_settings() || folders.size() > 1)) {
+                (is_settings() || folders.size() > 1 || !folder_.prune)) {
                 throw Failure("there are no values under " + server::in_quotes(prefixes_[i]) +
                               "; correct the name, or add --allow-empty");
             }

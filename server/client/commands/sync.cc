@@ -66,11 +66,9 @@ class SyncCommand final : public ClusterCommand {
     bool writes() const override { return !options_.dry_run; }
 
     int run(Session& session) override {
-        auto settings = options_.file.empty()
-                            ? FileSettings()
-                            : importing::read_settings_by_name(
-                                  options_.file, format_,
-                                  {.names = profiles_, .refuses_unknown = options_.prune});
+        auto settings = options_.file.empty() ? FileSettings()
+                                              : importing::read_settings_by_name(
+                                                    options_.file, format_, {.names = profiles_});
         return sync_folder(options_, std::move(settings), writing_, session);
     }
 

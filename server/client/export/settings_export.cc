@@ -108,7 +108,7 @@ class SettingsExport {
         FolderOptions patterns = folder_;
         patterns.choose_file("/dev/null");  // no .cairnignore applies
         Faults faults;
-        IgnoreRules rules(patterns.root(), ignore_file_name, folder_.excluded, faults);
+        IgnoreRules rules(patterns.root(), "", folder_.excluded, faults);
         const auto is_excluded = [&](const auto& value) {
             return rules.excludes(value.first, false);
         };

@@ -400,9 +400,6 @@ int FolderExport::run(std::string_view diff) {
         throw Failure((options_.file.empty() ? "--dir: " : "--output: ") + usable.error().text);
     }
     check_exclusions(options_, rules_, values_);
-    if (!options_.prune && values_.empty()) {
-        complain("there are no values under " + server::in_quotes(options_.prefix));
-    }
     untouched_.excluded = std::erase_if(
         values_, [&](const auto& value) { return rules_.excludes(value.first, false); });
     const std::map<std::string, Found> differing = compare();

@@ -216,7 +216,7 @@ bool IgnoreRules::excludes(std::string_view rest, bool is_folder) {
     bool is_inside = true;
     for (std::size_t at = 0; at < rest.size(); at += parts.back().size() + 1) {
         const std::size_t end = rest.find('/', at);
-        if (is_inside) {
+        if (is_inside && !file_name_.empty()) {
             by_depth.push_back(&patterns_in(std::string(rest.substr(0, at))));
         }
         parts.emplace_back(rest.substr(at, end - at));
@@ -236,7 +236,8 @@ bool IgnoreRules::excludes(std::string_view rest, bool is_folder) {
         for (std::size_t depth = by_depth.size(); decisive == nullptr && depth > 0; --depth) {
             decisive = decide(*by_depth[depth - 1], depth - 1);
         }
-        if ((decisive != nullptr && !decisive->is_negated) || parts.back() == ignore_file_name) {
+        if ((decisive != nullptr && !decisive->is_negated) ||
+            (!file_name_.empty() && parts.back() == ignore_file_name)) {
             return true;
         }
     }

@@ -20,7 +20,8 @@ std::optional<std::string> pattern_fault(std::string_view line);
 
 class IgnoreRules {
  public:
-    // Each folder can have a file `file_name` with patterns for what is below it. `patterns`
+    // Each folder can have a file `file_name` with patterns for what is below it; the names of
+    // settings have no such files, and an empty `file_name`. `patterns`
     // override them. `faults` gets the files that can't be read, and the lines of a
     // .cairnignore that can't match.
     IgnoreRules(std::string directory, std::string_view file_name,

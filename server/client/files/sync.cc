@@ -251,7 +251,8 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
                 Session& session) {
     Faults faults;
     Faults rule_faults;
-    IgnoreRules rules(options.root(), ignore_file_name, options.excluded, rule_faults);
+    IgnoreRules rules(options.root(), options.file.empty() ? ignore_file_name : "",
+                      options.excluded, rule_faults);
     FolderFiles& files = settings.values;
     GitRules git(options.directory);
     const bool follows_git =

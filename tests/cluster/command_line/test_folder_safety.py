@@ -197,7 +197,7 @@ def test_patterns_mean_what_they_mean_to_git(cluster, name, directory):
     fill(directory, dict.fromkeys(paths, b""))
     git(directory, "init", "-q")
     ignored = git(directory, "check-ignore", "-z", "--stdin", stdin="".join(f"{path}\0" for path in paths).encode())
-    result = cairn(ports, "sync", directory, name, "--dry-run", "--keys-only", "--exclude", ".gitignore", "--include-ignored")
+    result = cairn(ports, "sync", directory, name, "--dry-run", "--exclude", ".gitignore", "--include-ignored")
     listed = {line.removeprefix(f"create {name}/") for line in result.stdout.decode().splitlines()[:-1]}
     wrong = listed ^ (paths - set(ignored.decode().split("\0")))
     assert result.returncode == 4, result.stderr

@@ -98,3 +98,13 @@ def test_prune_refuses_a_submodule_that_is_not_checked_out(cluster, name, direct
     git(f"{directory}/clone", "rm", "conf/my shared")
     done(cairn(ports, *sync))
     assert plans.contents(client, f"{name}/") == {"a": "1"}
+
+
+def test_a_setting_is_no_ignore_file(cluster, name, directory):
+    client, ports = prepare(cluster)
+    done(cairn(ports, "sync", "-", name, "--format", "json", stdin=b'{".cairnignore": "x"}'))
+    assert plans.contents(client, f"{name}/") == {".cairnignore": "x"}
+    assert b'".cairnignore"' in done(cairn(ports, "export", name, "--format", "json"))
+    refused(cairn(ports, "export", f"{name}/typo", "--dir", directory), "no values", "--allow-empty")
+    done(cairn(ports, "export", f"{name}/typo", "--dir", directory, "--allow-empty"))
+    refused(cairn(ports, "export", name, "--output", f"{directory}/a.ini"), "INI isn't supported", status=2)

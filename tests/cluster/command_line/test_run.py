@@ -220,7 +220,8 @@ def test_folders_are_read_at_one_moment_and_again_after_a_failure(cluster, name)
 def test_a_renamed_folder_restarts_nothing(cluster, name):
     _, ports = prepare(cluster)
     transact(ports, name, **{"own/host": "a", "all/port": "1"})
-    with started(ports, "run", f"{name}/own", "--defaults", f"{name}/all", "--restart", "--", "sh", "-c", SERVICE) as process:
+    run = ("run", f"{name}/own", "--defaults", f"{name}/all", "--restart")
+    with started(ports, *run, "--", "sh", "-c", SERVICE) as process:
         assert process.stdout.readline() == "a:1\n"
         for folder in ("own", "all"):
             done(cairn(ports, "rename", f"{name}/{folder}/", f"{name}/away/"))
