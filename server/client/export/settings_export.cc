@@ -106,7 +106,7 @@ class SettingsExport {
     // Drops the excluded values, and returns the file's excluded settings, which stay.
     Values take_excluded() {
         FolderOptions patterns = folder_;
-        patterns.choose_file("/dev/null");  // no .cairnignore applies
+        patterns.choose_file("/dev/null");  // the patterns match names of settings
         Faults faults;
         IgnoreRules rules(patterns.root(), "", folder_.excluded, faults);
         const auto is_excluded = [&](const auto& value) {
@@ -114,12 +114,7 @@ class SettingsExport {
         };
         Values kept;
         for (const auto& setting : selected_.settings) {
-            // Even without patterns, sync skips a key named .cairnignore.
-            const bool may_be_excluded =
-                !folder_.excluded.empty() ||
-                (setting.first.find(ignore_file_name) != std::string::npos &&
-                 !folders_.front().contains(setting.first));
-            if (may_be_excluded && is_excluded(setting)) {
+            if (!folder_.excluded.empty() && is_excluded(setting)) {
                 kept[setting.first].bytes = setting.second.back()->value;
             }
         }
