@@ -53,7 +53,7 @@ struct UndoScope {
     Planning& planning;
     PageBuilder& page;
     UndoneWrites writes;
-    std::optional<Names> selected = {};  // with the other names of their moves; none: all
+    std::optional<Names> selected;  // with the other names of their moves; none: all
 };
 
 // Plans for a few names in a row. It also reads the names whose fate decides theirs.
@@ -542,7 +542,7 @@ Procedure<std::optional<Problem>> plan_names(UndoScope& scope, Names names, bool
 Procedure<std::optional<Problem>> plan_action(const Undo& undo, Planning& planning,
                                               PageBuilder& page) {
     const Request& request = page.request();
-    UndoScope scope{undo, planning, page, {undo, planning.reads}};
+    UndoScope scope{undo, planning, page, {undo, planning.reads}, std::nullopt};
     std::optional<Problem> problem =
         request.after.empty() ? co_await scope.writes.check(planning.index) : std::nullopt;
     if (!problem && request.names) {

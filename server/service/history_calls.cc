@@ -19,10 +19,10 @@ std::vector<fsm::NameBounds> readable_ranges(const Caller& caller, const std::st
 
 // `bounds` has an end, or is open.
 std::vector<fsm::NameBounds> within(const fsm::NameBounds& bounds,
-                                    std::vector<fsm::NameBounds> ranges) {
+                                    const std::vector<fsm::NameBounds>& ranges) {
     const fsm::NameRange limit{bounds.first, bounds.end, true};
     std::vector<fsm::NameBounds> parts;
-    for (fsm::NameBounds& each : ranges) {
+    for (const fsm::NameBounds& each : ranges) {
         const fsm::NameRange range{each.first, each.end};
         const std::string_view first = std::max(range.first, limit.first);
         if (!range.ends_after(first) || !limit.ends_after(first)) {
@@ -52,7 +52,7 @@ Result<ListChanges> query_of(FindChanges& call, const Terms& terms) {
     if ((is_one_entry(query) && !call.bounds) || !call.is_permitted) {
         query.ranges = {fsm::NameBounds::of_prefix(call.prefix)};
     } else if (call.bounds) {
-        query.ranges = within(*call.bounds, std::move(query.ranges));
+        query.ranges = within(*call.bounds, query.ranges);
     }
     return query;
 }

@@ -116,7 +116,7 @@ scenario("folders: an import shows its differences, and writes nothing else", as
   );
   await button(page, "Import 1 value").waitFor();
   await page.getByLabel("Replace values that differ").check();
-  const preview = ["change stage/text one three", "skip stage/old would have expired by now", "skip stage/tied would be tied to a lease that doesn't exist", "create stage/new n", "same stage/same one two"];
+  const preview = ["change stage/text one three", "skip stage/old would have expired by now", "skip stage/tied would be tied to a lease that doesn't exist, or has a lease itself", "create stage/new n", "same stage/same one two"];
   await button(page, "Import 2 values").waitFor();
   same(await texts(dialog(page).locator("summary")), preview, "the preview");
   await dialog(page).locator(".added", { hasText: "three" }).waitFor();

@@ -37,7 +37,7 @@ class ExportCommand final : public ClusterCommand {
         app.add_flag("--allow-shared", settings_.allows_shared,
                      "Change documents that other Spring profiles use too");
         app.add_flag("--allow-placeholders", settings_.allows_placeholders,
-                     "Let values add variables such as $TAG to a Compose file");
+                     "Let values add variables such as $TAG to a Compose or .env file");
         app.add_flag("--compose-quoting", settings_.quotes_for_compose,
                      "Quote .env values for Docker Compose, even if other readers differ");
         app.add_flag("--strings", settings_.as_strings,

@@ -1,8 +1,12 @@
 // `cairn sync`.
 #include "server/client/files/sync.h"
 
+#include <algorithm>
+#include <array>
+
 #include "server/client/commands/command.h"
 #include "server/client/files/folder_options.h"
+#include "server/client/files/ignore_rules.h"
 #include "server/client/import/input.h"
 #include "server/settings/options.h"
 
@@ -65,10 +69,21 @@ class SyncCommand final : public ClusterCommand {
 
     bool writes() const override { return !options_.dry_run; }
 
+    bool excludes_active_profiles() const {
+        Faults none;
+        IgnoreRules rules("", "", options_.excluded, none);
+        return std::ranges::any_of(std::array{"spring/profiles/active", "spring/profiles.active",
+                                              "spring.profiles/active", "spring.profiles.active"},
+                                   [&](const char* name) { return rules.excludes(name, false); });
+    }
+
     int run(Session& session) override {
-        auto settings = options_.file.empty() ? FileSettings()
-                                              : importing::read_settings_by_name(
-                                                    options_.file, format_, {.names = profiles_});
+        auto settings =
+            options_.file.empty()
+                ? FileSettings()
+                : importing::read_settings_by_name(
+                      options_.file, format_,
+                      {.names = profiles_, .excludes_active = excludes_active_profiles()});
         return sync_folder(options_, std::move(settings), writing_, session);
     }
 

@@ -39,20 +39,25 @@ std::set<std::string_view> placeholders_of(std::string_view text) {
     return found;
 }
 
-// Returns nullopt unless the value repeats a placeholder of the text `old`, which it replaces.
+// Returns nullopt if the value is plain text. `old` is the text that it replaces.
 std::optional<std::string> with_placeholders(const std::string& name, const std::string& value,
-                                             std::string_view old) {
+                                             std::string_view old, bool allows_any) {
     std::set<std::string_view> known = placeholders_of(old.starts_with('\'') ? "" : old);
     known.erase("$");
     const std::set<std::string_view> wanted = placeholders_of(value);
-    if (std::ranges::none_of(wanted, [&](std::string_view each) { return known.contains(each); })) {
+    if (wanted.size() == wanted.count("$") || (known.empty() && !allows_any)) {
         return std::nullopt;
     }
-    if (!std::ranges::includes(known, wanted) ||
+    if (!allows_any && !std::ranges::includes(known, wanted)) {
+        throw Failure(server::in_quotes(name) +
+                      " has a placeholder in the file, and its value has another $; add "
+                      "--allow-placeholders, or for plain text put single quotes into the file");
+    }
+    if (wanted.contains("$") || old.find("\\$") != std::string_view::npos ||
         value.find_first_of("\\\"`\r\n") != std::string::npos) {
         throw Failure(server::in_quotes(name) +
-                      " has a placeholder of the file, and also text that needs other quotes; make "
-                      "this change in the file by hand");
+                      " has a placeholder, and also text that needs other quotes; make this change "
+                      "in the file by hand");
     }
     return '"' + value + '"';
 }
@@ -61,14 +66,15 @@ std::optional<std::string> with_placeholders(const std::string& name, const std:
 void require_agreement(bool agree, const std::string& name) {
     if (!agree) {
         throw Failure(server::in_quotes(name) +
-                      " has no spelling that all readers of .env files agree on; use cairn run, or "
-                      "add --compose-quoting if only Docker Compose reads the file");
+                      " has no spelling that all readers of .env files agree on; use cairn run. "
+                      "If it has a placeholder, add --allow-placeholders. If it is plain text, and "
+                      "only Docker Compose reads the file, add --compose-quoting");
     }
 }
 
 // `old` is the text that the result replaces. Only placeholders of that text are expanded.
 std::string env_value(const std::string& name, const std::string& value, std::string_view old,
-                      bool has_returns, bool quotes_for_compose) {
+                      bool has_returns, EnvQuoting quoting) {
     const auto has = [&value](std::string_view part) {
         return value.find(part) != std::string::npos;
     };
@@ -78,7 +84,8 @@ std::string env_value(const std::string& name, const std::string& value, std::st
                    std::string_view::npos;
     };
     require_utf8(name, value);
-    if (std::optional<std::string> text = with_placeholders(name, value, old)) {
+    if (std::optional<std::string> text =
+            with_placeholders(name, value, old, quoting.allows_placeholders)) {
         return *std::move(text);
     }
     if (!old.starts_with('"') && !old.starts_with('\'') && !value.empty() &&
@@ -96,7 +103,7 @@ std::string env_value(const std::string& name, const std::string& value, std::st
         !has("`");
     if (!prefers_double && !has("'") && !has("\r") && !needs_one_line && !value.ends_with('\\')) {
         // python-dotenv expands ${…} even in single quotes.
-        require_agreement(quotes_for_compose || (!has("${") && !has("\\\\")), name);
+        require_agreement(quoting.is_for_compose || (!has("${") && !has("\\\\")), name);
         return "'" + value + "'";
     }
     if (has("`")) {
@@ -106,7 +113,7 @@ std::string env_value(const std::string& name, const std::string& value, std::st
     }
     // Only shells don't know \n, and they can't read a file that has it already, or is from
     // Windows.
-    require_agreement(quotes_for_compose ||
+    require_agreement(quoting.is_for_compose ||
                           (value.find_first_of("\\\"$\r") == std::string::npos && !has("\n\ufeff")),
                       name);
     std::string out = "\"";
@@ -139,40 +146,38 @@ std::string property_text(const std::string& name, const std::string& text, bool
 }
 
 std::string assignment(const ParsedFile& file, const std::string& name, const std::string& value,
-                       bool quotes_for_compose) {
+                       EnvQuoting quoting) {
     return file.format() == Format::env
-               ? name + "=" + env_value(name, value, "", file.has_returns(), quotes_for_compose)
+               ? name + "=" + env_value(name, value, "", file.has_returns(), quoting)
                : property_text(name, name, true) + "=" + property_text(name, value, false);
 }
 
 void update_line(const ParsedFile& file, const Entry& entry, const std::string& value,
-                 bool quotes_for_compose, TextEdits& edits) {
+                 EnvQuoting quoting, TextEdits& edits) {
     const TextSpan span = entry.value_span;
     const std::string_view start = TextSpan{entry.name_offset, span.begin}.in(edits.text());
     const std::string_view old = span.in(edits.text());
     if (file.format() == Format::env) {
-        edits.replace(
-            span.begin, span.end,
-            (start.ends_with(':') ? " " : "") +
-                env_value(entry.name, value, old, file.has_returns(), quotes_for_compose));
+        edits.replace(span.begin, span.end,
+                      (start.ends_with(':') ? " " : "") +
+                          env_value(entry.name, value, old, file.has_returns(), quoting));
     } else if (start.find('\\') == std::string_view::npos
                    ? fsm::is_valid_utf8(start) && start != entry.name
                    : start.ends_with('=') && !entry.name.ends_with('=') &&
                          start.find('\n') == std::string_view::npos) {
         edits.replace(span.begin, span.end, property_text(entry.name, value, false));
     } else {  // the name has no separator, or its end is in doubt
-        edits.replace(entry.name_offset, span.end,
-                      assignment(file, entry.name, value, quotes_for_compose));
+        edits.replace(entry.name_offset, span.end, assignment(file, entry.name, value, quoting));
     }
 }
 
 }  // namespace
 
-void edit_lines(const ParsedFile& file, const Changes& changes, bool quotes_for_compose,
+void edit_lines(const ParsedFile& file, const Changes& changes, EnvQuoting quoting,
                 TextEdits& edits) {
     const std::vector<Entry>& entries = file.entries();
     for (const auto& [ordinal, value] : changes.updated) {
-        update_line(file, entries[ordinal], value.bytes, quotes_for_compose, edits);
+        update_line(file, entries[ordinal], value.bytes, quoting, edits);
     }
     for (const std::size_t ordinal : changes.removed) {
         edits.remove_lines(entries[ordinal].name_offset, entries[ordinal].value_span.end);
@@ -199,7 +204,7 @@ void edit_lines(const ParsedFile& file, const Changes& changes, bool quotes_for_
                           edits.text().substr(previous.name_offset).starts_with("export ");
         }
         edits.insert_lines(at, (is_exported ? "export " : "") +
-                                   assignment(file, name, value.bytes, quotes_for_compose) + "\n");
+                                   assignment(file, name, value.bytes, quoting) + "\n");
     }
 }
 

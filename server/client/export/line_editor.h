@@ -5,10 +5,15 @@
 
 namespace cairn::client::exporting {
 
+struct EnvQuoting {
+    bool is_for_compose = false;       // other readers may get other values
+    bool allows_placeholders = false;  // every $NAME of a value is one
+};
+
 // The values of `changes` are written as they are. Throws Failure for one that the format can't
 // have as plain text. In a .env file, all common readers must agree on the text, unless
-// `quotes_for_compose` is set.
-void edit_lines(const ParsedFile& file, const Changes& changes, bool quotes_for_compose,
+// `quoting` allows more.
+void edit_lines(const ParsedFile& file, const Changes& changes, EnvQuoting quoting,
                 TextEdits& edits);
 
 }  // namespace cairn::client::exporting

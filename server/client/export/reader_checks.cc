@@ -54,7 +54,8 @@ void check_compose_variables(const std::string& path, const ParsedFile* before,
                              const Values& values, const TextOptions& options) {
     if (options.allows_placeholders ||
         (options.format != Format::yaml && options.format != Format::json) ||
-        !is_compose_file(path, values)) {
+        !(is_compose_file(path, values) ||
+          (before != nullptr && is_compose_file(before->path(), {})))) {
         return;
     }
     std::map<std::string_view, std::string_view> old_values;
@@ -74,7 +75,7 @@ void check_compose_variables(const std::string& path, const ParsedFile* before,
     if (!names.empty()) {
         throw Failure("nothing was written, because Docker Compose would read a new variable in " +
                       listed_paths(names) +
-                      "; store $$ for a dollar sign, or add --allow-placeholders for a variable");
+                      "; for a variable, add --allow-placeholders; for a dollar sign, store $$");
     }
 }
 

@@ -128,7 +128,7 @@ void check_values(const ParsedFile& result, const Values& values, const TextOpti
     }
 }
 
-std::string text_with_lines(const ParsedFile& file, Changes changes, bool quotes_for_compose) {
+std::string text_with_lines(const ParsedFile& file, Changes changes, EnvQuoting quoting) {
     if (file.format() == Format::properties) {  // variables have been read as settings already
         const auto read = [](std::string& bytes) {
             bytes = setting_text(bytes).empty() ? bytes : flat_setting(bytes);
@@ -137,7 +137,7 @@ std::string text_with_lines(const ParsedFile& file, Changes changes, bool quotes
         std::ranges::for_each(changes.added, [&](auto& value) { read(value.second.bytes); });
     }
     TextEdits edits(file.text());
-    edit_lines(file, changes, quotes_for_compose, edits);
+    edit_lines(file, changes, quoting, edits);
     return file.edited(edits);
 }
 
@@ -230,6 +230,7 @@ std::string sorted_text(Values values, const TextOptions& options) {
         return edited_text(ParsedFile("", "", options.format), {}, std::move(values),
                            {.format = options.format,
                             .prefix = options.prefix,
+                            .allows_placeholders = options.allows_placeholders,
                             .quotes_for_compose = options.quotes_for_compose});
     }
     TreeBuilder builder(*syntax, options.prefix);
@@ -258,9 +259,8 @@ bool is_sorted_text(const ParsedFile& file) {
     const std::optional<Syntax> syntax = syntax_of(file.format());
     try {
         return file.bytes() ==
-               (syntax
-                    ? document_text(*syntax, TreeBuilder(*syntax, "").build(values))
-                    : text_with_lines(ParsedFile("", "", file.format()), {.added = values}, false));
+               (syntax ? document_text(*syntax, TreeBuilder(*syntax, "").build(values))
+                       : text_with_lines(ParsedFile("", "", file.format()), {.added = values}, {}));
     } catch (const Failure&) {
         return false;  // only a template can have these values
     }
@@ -281,7 +281,10 @@ std::string edited_text(const ParsedFile& file, const Selection& selected, Value
         result = NestedEdit(file, *syntax, builder.revise(file, changes)).run();
     } else {
         result = std::make_unique<ParsedFile>(
-            result_name, text_with_lines(file, changes, options.quotes_for_compose), file.format());
+            result_name,
+            text_with_lines(file, changes,
+                            {options.quotes_for_compose, options.allows_placeholders}),
+            file.format());
         if (file.format() == Format::env) {
             check_closing_quotes(file, *result, options);
         } else {

@@ -14,7 +14,7 @@ struct TextOptions {
     std::string prefix;  // only messages show it
     importing::Profiles profiles;
     bool allows_shared = false;        // a change may reach other profiles
-    bool allows_placeholders = false;  // a value may add a variable to a file of Docker Compose
+    bool allows_placeholders = false;  // a value may add a variable to a Compose or .env file
     bool quotes_for_compose = false;   // other readers of a .env file may get other values
 };
 

@@ -4,6 +4,7 @@
 #include <climits>
 #include <cstdlib>
 #include <filesystem>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <set>
@@ -57,6 +58,7 @@ class FolderExport {
     server::Expected<> plan_creation(const std::string& rest, const Found& found);
     server::Expected<> pass_on_access(const std::string& rest, bool changes_kind);
     void plan(const std::map<std::string, Found>& differing);
+    bool is_in_history(const std::string& rest);
     void spare_ignored_files(const std::map<std::string, Found>& differing);
 
     server::Expected<> write(const FileChange& change);
@@ -89,6 +91,7 @@ class FolderExport {
     std::set<std::string> overwritten_;         // in place
     std::vector<FileChange> changes_;           // deletions first, which can make room
     Untouched untouched_;
+    std::size_t asked_count_ = 0;  // by is_in_history()
 };
 
 // The paths that are in the folder `rest`. '0' is the character after the slash.
@@ -305,31 +308,62 @@ void FolderExport::plan(const std::map<std::string, Found>& differing) {
     }
 }
 
-// git can't restore these files.
+// Such a file comes from an earlier export.
+bool FolderExport::is_in_history(const std::string& rest) {
+    constexpr std::size_t asked_max = 1000;
+    if (path_fault(rest) || ++asked_count_ > asked_max) {
+        return false;
+    }
+    const auto [asked, history] = call(session_.endpoints, ListVersions{options_.prefix + rest});
+    if (asked.verdict.exit_status == exit_unavailable) {
+        throw RequestFailure{asked, {}};
+    }
+    return std::ranges::any_of(history.versions, [&](const Json& version) {
+        const std::optional<std::string> bytes = value_bytes(version);
+        const auto found = folder_.look(rest, bytes.value_or(""));
+        return bytes && found && found->is_equal;
+    });
+}
+
+// git can't restore these files, and a .gitignore is what protects them in the next export.
 void FolderExport::spare_ignored_files(const std::map<std::string, Found>& differing) {
+    const auto is_rules = [](const std::string& rest) {
+        return std::filesystem::path(rest).filename() == ".gitignore";
+    };
     std::vector<std::string> paths(pruned_.begin(), pruned_.end());
+    std::set<std::string> kept;
+    std::ranges::copy_if(paths, std::inserter(kept, kept.end()), is_rules);
     for (const auto& [rest, found] : differing) {
         if (found.kind == Found::Kind::file && found.rest == rest) {
             paths.push_back(rest);
         }
     }
     GitRules git(options_.directory);
-    if (paths.empty() || git.ignores_whole_folder()) {
-        return;
-    }
-    std::set<std::string> kept;
+    const bool may_overwrite = paths.size() == pruned_.size() || git.ignores_whole_folder();
+    bool has_only_copy = false;
     for (const std::string& rest : git.find_ignored(paths)) {
-        if (pruned_.erase(rest) != 0) {
+        if ((may_overwrite && !pruned_.contains(rest)) || is_in_history(rest)) {
+            continue;
+        }
+        if (pruned_.contains(rest)) {
             kept.insert(rest);
+            has_only_copy = true;
         } else {
             faults_.add("git ignores " + server::in_quotes(rest) +
-                        ", and can't restore it; to overwrite it, add --include-ignored");
+                        ", and can't restore it; to overwrite it, remove it first");
+        }
+    }
+    for (const std::string& rest : paths) {
+        if (has_only_copy && is_rules(rest) && !pruned_.contains(rest)) {
+            faults_.add(server::in_quotes(rest) +
+                        " protects files that have no value; to overwrite it, remove it first");
         }
     }
     git.add_doubt(faults_);
     if (!kept.empty()) {
-        complain("kept what git ignores: " + listed_paths(kept));
+        complain("kept what git ignores, and its rules: " + listed_paths(kept));
     }
+    std::erase_if(pruned_, [&](const std::string& rest) { return kept.contains(rest); });
     kept_.merge(kept);
 }
 

@@ -26,6 +26,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
+// Only a rule for everything matches it.
+constexpr const char* unspelled_name = "a name that no rule spells";
+
 bool is_work_tree(const fs::path& folder) {
     std::error_code error;
     const fs::path git = folder / ".git";
@@ -132,6 +135,18 @@ std::optional<std::string> git_setting(std::string line, std::string_view key) {
     return line;
 }
 
+// In a submodule or a linked work tree, .git is a file that leads there.
+fs::path repository_of(const fs::path& work_tree) {
+    constexpr std::string_view start = "gitdir: ";
+    const std::vector<std::string> link = lines_of_git_file(work_tree / ".git");
+    if (link.empty() || !link.front().starts_with(start)) {
+        return work_tree / ".git";
+    }
+    const fs::path own = work_tree / link.front().substr(start.size());
+    const std::vector<std::string> common = lines_of_git_file(own / "commondir");
+    return common.empty() ? own : own / common.front();
+}
+
 // Returns the patterns of the user's global ignore file and of .git/info/exclude.
 std::vector<std::string> patterns_outside(const fs::path& work_tree) {
     const auto variable = [](const char* name, const fs::path& otherwise) {
@@ -139,11 +154,12 @@ std::vector<std::string> patterns_outside(const fs::path& work_tree) {
         return value != nullptr && *value != '\0' ? fs::path(value) : otherwise;
     };
     const fs::path home = variable("HOME", "/");
+    const fs::path repository = repository_of(work_tree);
     const fs::path folder = variable("XDG_CONFIG_HOME", home / ".config") / "git";
     fs::path global = folder / "ignore";
     for (const fs::path& settings :
          {folder / "config", variable("GIT_CONFIG_GLOBAL", home / ".gitconfig"),
-          work_tree / ".git/config"}) {
+          repository / "config"}) {
         for (const std::string& line : lines_of_git_file(settings)) {
             if (const std::optional<std::string> path = git_setting(line, "excludesfile")) {
                 global = path->starts_with("~/") ? home / path->substr(2) : work_tree / *path;
@@ -151,7 +167,7 @@ std::vector<std::string> patterns_outside(const fs::path& work_tree) {
         }
     }
     std::vector<std::string> patterns = lines_of_git_file(global);
-    const std::vector<std::string> local = lines_of_git_file(work_tree / ".git/info/exclude");
+    const std::vector<std::string> local = lines_of_git_file(repository / "info/exclude");
     patterns.insert(patterns.end(), local.begin(), local.end());
     // IgnoreRules would let these override a .gitignore, which git doesn't.
     std::erase_if(patterns, [](const std::string& line) { return line.starts_with('!'); });
@@ -210,15 +226,22 @@ GitRules::GitRules(const std::string& directory) {
 const GitRules::Tracked& GitRules::tracked_in(const fs::path& tree) {
     const auto [entry, is_new] = tracked_.try_emplace(tree);
     if (is_new && is_work_tree(tree)) {
-        GitResult listed = run_git(tree, {"ls-files", "-z"});
-        entry->second = {std::move(listed.paths), std::move(listed.fault)};
+        const GitResult listed = run_git(tree, {"ls-files", "-t", "-z"});
+        entry->second.fault = listed.fault;
+        for (const std::string& line : listed.paths) {  // each has a letter and a space in front
+            const std::string path = line.substr(std::min<std::size_t>(line.size(), 2));
+            entry->second.paths.insert(path);
+            if (line.starts_with('S')) {
+                entry->second.sparse.insert(path);
+            }
+        }
     }
     return entry->second;
 }
 
 std::set<std::string> GitRules::find_ignored(const std::vector<std::string>& paths) {
-    if (root_.empty()) {
-        return {};
+    if (root_.empty() || remaining_rules_) {
+        return find_by_remaining_rules(paths);
     }
     std::error_code error;
     std::map<fs::path, TreePaths> by_tree;
@@ -256,7 +279,7 @@ std::set<std::string> GitRules::find_ignored(const std::vector<std::string>& pat
             if (!is_matched && tree == top_) {
                 continue;
             }
-            const auto& [tracked, fault] = tracked_in(tree);
+            const auto& [tracked, sparse, fault] = tracked_in(tree);
             const auto below = tracked.lower_bound(path + '/');
             const bool is_tracked = tracked.contains(path) ||
                                     (below != tracked.end() && below->starts_with(path + '/'));
@@ -278,7 +301,7 @@ std::set<std::string> GitRules::find_ignored(const std::vector<std::string>& pat
 // A pattern such as dist/* leaves the folder itself alone, and often a file that keeps it in git.
 bool GitRules::ignores_whole_folder() {
     const std::optional<std::string> earlier_doubt = doubt_;
-    std::vector<std::string> names{"a name that no rule spells"};
+    std::vector<std::string> names{unspelled_name};
     bool ignores_all = !find_ignored(names).empty();
     std::error_code error;  // the caller reports a folder that can't be read
     for (fs::directory_iterator entry(root_, error);
@@ -293,7 +316,55 @@ bool GitRules::ignores_whole_folder() {
     return ignores_all;
 }
 
+void GitRules::drop_rules_for_whole_folder() {
+    std::vector<std::string> patterns = patterns_outside(top_);
+    for (fs::path folder = root_; folder != top_;) {
+        folder = folder.parent_path();
+        const std::vector<std::string> lines = lines_of_git_file(folder / ".gitignore");
+        patterns.insert(patterns.begin(), lines.begin(), lines.end());
+    }
+    // A rule with a slash is about the layout of the sources, such as lib/.
+    std::erase_if(patterns, [](const std::string& line) {
+        return line.find('/', line.starts_with("**/") ? 3 : 0) != std::string::npos;
+    });
+    const auto is_for_all = [](const std::string& line) {
+        return IgnoreRules::matches_any(line, {unspelled_name});
+    };
+    const std::vector<std::string> own = lines_of_git_file(root_ / ".gitignore");
+    const bool has_own_for_all = std::ranges::any_of(own, is_for_all);
+    if (has_own_for_all) {
+        patterns.insert(patterns.end(), own.begin(), own.end());
+    }
+    std::erase_if(patterns, is_for_all);
+    remaining_rules_.emplace(root_, has_own_for_all ? "" : ".gitignore", patterns, unreadable_);
+}
+
+std::set<std::string> GitRules::find_by_remaining_rules(const std::vector<std::string>& paths) {
+    std::set<std::string> ignored;
+    for (const std::string& rest : paths) {
+        if (std::error_code error;
+            remaining_rules_ &&
+            remaining_rules_->excludes(rest, fs::is_directory(root_ / rest, error))) {
+            ignored.insert(rest);
+        }
+    }
+    return ignored;
+}
+
+std::set<std::string> GitRules::find_sparse(const std::vector<std::string>& paths) {
+    std::set<std::string> found;
+    for (const std::string& rest : paths) {
+        if (tracked_in(top_).sparse.contains((root_ / rest).lexically_relative(top_))) {
+            found.insert(rest);
+        }
+    }
+    return found;
+}
+
 void GitRules::add_doubt(Faults& faults) const {
+    if (!unreadable_.empty()) {
+        faults.add("a .gitignore in " + server::printable(root_.native()) + " can't be read");
+    }
     if (doubt_) {
         faults.add(*doubt_ + "; fix that, or decide with --exclude and --include-ignored");
     }

@@ -120,13 +120,16 @@ void leave_out_ignored(GitRules& git, const std::set<std::string>& ignored,
     }
 }
 
-void check_submodules(const FolderOptions& options, const FolderFiles& files,
-                      const StoredValues& values, Faults& faults) {
-    for (const std::string& path :
-         find_missing_submodules(options.directory, extra_paths(files, values))) {
+void check_checkout(const FolderOptions& options, GitRules& git,
+                    const std::vector<std::string>& pruned, Faults& faults) {
+    for (const std::string& path : find_missing_submodules(options.directory, pruned)) {
         faults.add("the submodule " + server::in_quotes(path) +
-                   " isn't checked out, so --prune would delete its values; run git submodule "
-                   "update --init, or use --exclude");
+                   " of .gitmodules isn't checked out, so --prune would delete its values; run git "
+                   "submodule update --init, or use --exclude");
+    }
+    if (const std::set<std::string> sparse = git.find_sparse(pruned); !sparse.empty()) {
+        faults.add("this sparse checkout lacks " + listed_paths(sparse) +
+                   ", so --prune would delete their values; check them out, or use --exclude");
     }
 }
 
@@ -255,12 +258,18 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
                       options.excluded, rule_faults);
     FolderFiles& files = settings.values;
     GitRules git(options.directory);
-    const bool follows_git =
-        options.file.empty() && !options.includes_ignored && !git.ignores_whole_folder();
+    const bool follows_git = options.file.empty() && !options.includes_ignored;
+    if (follows_git && git.ignores_whole_folder()) {
+        git.drop_rules_for_whole_folder();
+    }
     std::set<std::string> ignored;
     if (options.file.empty()) {
         files =
             read_folder(options.directory, rules, follows_git ? &git : nullptr, ignored, faults);
+    }
+    if (files.empty() && !ignored.empty() && !options.allow_empty) {
+        faults.add("git ignores all that the folder has: " + listed_paths(ignored) +
+                   "; to sync it anyway, add --include-ignored");
     }
     for (const auto& [rest, bytes] : files) {
         if (options.prefix.empty() && rest.empty()) {
@@ -280,7 +289,7 @@ int sync_folder(const FolderOptions& options, FileSettings settings, const PlanO
         git.add_doubt(rule_faults);
     }
     if (options.file.empty() && options.prune) {
-        check_submodules(options, files, values, rule_faults);
+        check_checkout(options, git, extra_paths(files, values), rule_faults);
     }
     if (!options.file.empty()) {
         std::erase_if(files, [&](const auto& each) { return rules.excludes(each.first, false); });

@@ -65,9 +65,9 @@ void add_value(const SyncedValues::value_type& each, NamedElements& values) {
 SyncedValues::const_iterator end_of_part(const SyncedValues& values,
                                          SyncedValues::const_iterator first, PartSize size) {
     auto end = first;
-    for (std::size_t count = 0, bytes = 0; end != values.end(); ++end) {
+    for (std::size_t count = 0, bytes = 0; end != values.end(); ++end, ++count) {
         bytes += size_of(*end);
-        if (++count > 1 && (count > size.count_max || bytes > size.bytes_max)) {
+        if (count > 0 && (count >= size.count_max || bytes > size.bytes_max)) {
             break;
         }
     }

@@ -84,7 +84,10 @@ std::uint64_t read_entries(Format format, const Spool& text, const Profiles& pro
     }
     if (merges) {
         // With a misspelled profile, the shared settings would replace those of the real one.
-        apply_documents(std::move(entries), {.names = profiles.names, .refuses_unknown = true},
+        apply_documents(std::move(entries),
+                        {.names = profiles.names,
+                         .refuses_unknown = true,
+                         .excludes_active = profiles.excludes_active},
                         format == Format::properties, take_setting, report);
     }
     return 0;

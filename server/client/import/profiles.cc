@@ -12,6 +12,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
+#include "server/base/shell_word.h"
 #include "server/client/documents/setting.h"
 #include "server/client/import/decoding.h"
 
@@ -161,15 +162,19 @@ class DocumentMerger {
             }
         }
         const auto active = merged_.find("spring.profiles.active");
-        if (active != merged_.end() && !profiles.names.empty()) {
+        if (active != merged_.end() && !profiles.names.empty() && !profiles.excludes_active) {
             const Entry& entry = *active->second.front();
             const bool is_placeholder = entry.value.find_first_of("$@") != std::string::npos;
+            const auto is_active = [items = items_of(entry.value)](const std::string& name) {
+                return std::ranges::find(items, name) != items.end();
+            };
             if (!entry.value.empty() && !is_placeholder &&
-                !std::ranges::is_permutation(items_of(entry.value), profiles.names)) {
+                !std::ranges::all_of(profiles.names, is_active)) {
                 report_.refuse_to_store(
                     entry.place, entry.name,
                     "the application would start with these profiles, which differ from --profile; "
-                    "remove the setting, or rename it to spring.profiles.default");
+                    "rename it to spring.profiles.default, or sync with --exclude " +
+                        server::shell_word(entry.name));
             }
         }
     }

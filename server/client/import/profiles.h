@@ -12,6 +12,7 @@ namespace cairn::client::importing {
 struct Profiles {
     std::vector<std::string> names;
     bool refuses_unknown = false;  // it is an error if the file has only other profiles
+    bool excludes_active = false;  // the caller doesn't store spring.profiles.active
 };
 
 // The ordinals of a document's first and last entry.

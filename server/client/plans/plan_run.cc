@@ -12,6 +12,7 @@
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/progress.h"
 #include "server/client/terminal/stop_signals.h"
+#include "server/client/terminal/text.h"
 #include "server/client/values/undo_line.h"
 
 namespace cairn::client {

@@ -60,7 +60,7 @@ def test_a_missing_operand_starts_no_other_command(cluster, name):
         refused(result, cause, status=2)
         assert not result.stdout and b"try:" not in result.stderr.lower(), result
     for start in (("lock", "--", f"-{name}"), ("elect", name, "--", "-v"), ("elect", "--", name, "-v"),
-                  ("elect", "--", f"-{name}", "v"), ("run", "--", f"-{name}")):
+                  ("elect", "--", f"-{name}", "v"), ("run", "--allow-empty", "--", f"-{name}")):
         result = cairn(ports, *start, "echo", "hi")
         assert (result.returncode, result.stdout) == (0, b"hi\n"), result
 

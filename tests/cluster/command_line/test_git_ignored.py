@@ -47,10 +47,12 @@ def test_a_folder_that_is_ignored_as_a_whole_is_synced_and_exported(cluster, nam
     for number, files in enumerate(({".gitignore": b"dist/\n"}, {".gitignore": b"dist/*\n!.gitkeep\n", "dist/.gitkeep": b""},
                                     {"dist/.gitignore": b"*\n"})):
         top, folder = repository(f"{directory}/{number}", {**files, "dist/a/b": b"1", "dist/c": b"2"}), f"{name}/{number}/"
-        done(cairn(ports, "sync", top / "dist", folder))
-        assert {"a/b", "c"} <= plans.contents(client, folder).keys()
+        fill(top, {".git/info/exclude": b"*.key\na/\n", "dist/only.key": b"hunter2"})
+        refused(cairn(ports, "sync", top / "dist", folder), 'ignores: "only.key"\n', status=0)
+        assert plans.contents(client, folder).keys() - {".gitkeep", ".gitignore"} == {"a/b", "c"}
+        fill(top, {"dist/unknown": b"mine"})
         plans.write(client, {folder + "a/b": "new", folder + "c": None})
-        done(cairn(ports, "export", folder, "--dir", top / "dist", "--prune"))
+        refused(cairn(ports, "export", folder, "--dir", top / "dist", "--prune"), '"only.key", "unknown"', status=0)
         assert (top / "dist/a/b").read_text() == "new" and not (top / "dist/c").exists()
 
 
@@ -59,21 +61,29 @@ def test_a_folder_of_secrets_is_no_build_output(cluster, name, directory):
     for number, (files, synced) in enumerate((({".gitignore": b".env\n"}, set()),
                                               ({".gitignore": b"*\n!*/\n!*.yaml\n", "conf/a.yaml": b"a: 1"}, {"a.yaml"}))):
         top = repository(f"{directory}/{number}", {**files, "conf/.env": b"hunter2"})
-        refused(cairn(ports, "sync", top / "conf", f"{name}/{number}"), 'ignores: ".env"', status=0)
+        refused(cairn(ports, "sync", top / "conf", f"{name}/{number}"), ': ".env"', status=0 if synced else 1)
         assert plans.contents(client, f"{name}/{number}/").keys() == synced
 
 
 def test_export_keeps_the_files_that_git_cannot_restore(cluster, name, directory):
     client, ports = prepare(cluster)
-    files = {"private.key": b"hunter2", "keys/only.key": b"hunter2", "db.key": b"hunter2", "same.key": b"x", "plain": b"x"}
-    out = repository(directory, {".gitignore": b"*.key\n", **{f"conf/{rest}": files[rest] for rest in files}}) / "conf"
+    files = {"private.key": b"hunter2", "keys/only.key": b"hunter2", "db.key": b"hunter2", "same.key": b"x", "plain": b"x",
+             ".gitignore": b"*.key\n"}
+    out = repository(directory, {f"conf/{rest}": files[rest] for rest in files}) / "conf"
     plans.write(client, {f"{name}/db.key": "new", f"{name}/same.key": "x", f"{name}/new.key": "x"})
     export = ("export", name, "--dir", out, "--prune")
     for more in (("--dry-run",), ()):
-        refused(cairn(ports, *export, *more), 'git ignores "db.key"', "--include-ignored", "no file was changed")
+        refused(cairn(ports, *export, *more), 'git ignores "db.key"', "no file was changed")
     assert files_in(out) == files
-    refused(cairn(ports, *export, "--exclude", "db.key"), 'ignores: "keys/only.key", "private.key"', status=0)
+    refused(cairn(ports, *export, environment={"PATH": "/none"}), "whether git tracks")
+    (out / "db.key").unlink()
+    for rotated in ("old", "new"):
+        plans.write(client, {f"{name}/db.key": rotated})
+        refused(cairn(ports, *export), '".gitignore", "keys/only.key", "private.key"', status=0)
     assert files_in(out).keys() == files.keys() - {"plain"} | {"new.key"}
+    plans.write(client, {f"{name}/.gitignore": ""})
+    refused(cairn(ports, *export), '".gitignore" protects files')
+    plans.write(client, {f"{name}/.gitignore": None})
     done(cairn(ports, *export, "--include-ignored"))
     assert files_in(out) == {"db.key": b"new", "same.key": b"x", "new.key": b"x"}
 
@@ -98,6 +108,19 @@ def test_prune_refuses_a_submodule_that_is_not_checked_out(cluster, name, direct
     git(f"{directory}/clone", "rm", "conf/my shared")
     done(cairn(ports, *sync))
     assert plans.contents(client, f"{name}/") == {"a": "1"}
+
+
+def test_a_sparse_or_linked_work_tree_loses_and_leaks_nothing(cluster, name, directory):
+    client, ports = prepare(cluster)
+    top = repository(f"{directory}/top", {"a/x": b"1", "b/y": b"2"})
+    for words in (("add", "."), ("commit", "-m", "first"), ("worktree", "add", "../linked")):
+        git(top, *words)
+    done(cairn(ports, "sync", top, name))
+    git(top, "sparse-checkout", "set", "a")
+    refused(cairn(ports, "sync", top, name, "--prune"), 'sparse checkout lacks "b/y"')
+    fill(directory, {"top/.git/info/exclude": b"secret\n", "linked/secret": b"hunter2"})
+    refused(cairn(ports, "sync", f"{directory}/linked", name, environment={"PATH": "/none"}), '"secret"')
+    assert plans.contents(client, f"{name}/") == {"a/x": "1", "b/y": "2"}
 
 
 def test_a_setting_is_no_ignore_file(cluster, name, directory):

@@ -197,7 +197,7 @@ def test_python_streams(directory):
 
 
 @benchmark
-def test_plans(directory):
+def test_large_plans(directory):
     output = run("large_plans", directory, "--rounds 1 --writes 20 --values 200 --settings 50 --earlier", harness.binary)
     check_figures(output, "undo of 200 writes", "revert of an import of 2000", "first sync through the route",
                   "rename of 200 values with the command")

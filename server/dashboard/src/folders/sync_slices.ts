@@ -34,8 +34,13 @@ export function syncSender(nodes: Nodes, request: SyncRequest): (position: Posit
   const limits = { ...(request.dryRun ? page_limits : step_limits) };
   // The node must know that another slice brings the lease of a value.
   const withLeases = (values: Values) => {
-    const leases = values.map(([, setting]) => (typeof setting === "object" && "lease" in setting ? setting.lease : undefined));
-    return [...new Set([...values, ...leases.map((lease) => all[(ends.get(lease ?? "") ?? 0) - 1]).filter((each) => each !== undefined)])];
+    const sent = new Set(values);
+    for (const [, setting] of values) {
+      const end = typeof setting === "object" && "lease" in setting ? ends.get(setting.lease ?? "") : undefined;
+      const lease = end === undefined ? undefined : all[end - 1];
+      if (lease) sent.add(lease);
+    }
+    return [...sent];
   };
   return async (position) => {
     const start = position.after === undefined ? 0 : ends.get(position.after);

@@ -14,7 +14,8 @@ export function useRead<Result>(key: unknown, read: (signal: AbortSignal) => Pro
   const [outcome, setOutcome] = useState<{ key: unknown; round: number; result?: Result; error?: unknown } | null>(null);
   useEffect(() => {
     const abort = new AbortController();
-    const end = (ended: { result: Result } | { error: unknown }) => abort.signal.aborted || setOutcome({ key, round, ...ended });
+    const end = (ended: { result: Result } | { error: unknown }) =>
+      abort.signal.aborted || setOutcome({ key, round, ...ended });
     read(abort.signal).then(
       (result) => end({ result }),
       (error: unknown) => end({ error }),

@@ -84,7 +84,7 @@ TEST_CASE("marks: the transaction of a plan fails if one of its names has become
 }
 
 TEST_CASE("marks: the check of a folder notices each change of its permanent values") {
-    const auto status_after = [](Operations change, Version version = latest_version) {
+    const auto status_after = [](const Operations& change, Version version = latest_version) {
         Teams teams({}, version);
         REQUIRE(teams.run(heavy, Operations().put("f/a", 1).put("f/b", 1)) == Status::ok);
         Operations checked;

@@ -24,13 +24,14 @@ class ListedHistory final : public Reads {
         const fsm::NameRange names{bounds.first, bounds.end, true};
         ChangesPage page;
         ++work;
-        for (std::size_t at = query.after.empty() ? events.size() : std::stoul(query.after);
-             at-- > 0 && events[at].index > query.since;) {
+        for (std::size_t end = query.after.empty() ? events.size() : std::stoul(query.after);
+             end > 0 && events[end - 1].index > query.since; --end) {
+            const std::size_t at = end - 1;
             if (events[at].index > query.until || !names.contains(events[at].name)) {
                 continue;
             }
             if (page.changes.size() == query.limit) {
-                page.next = std::to_string(at + 1);
+                page.next = std::to_string(end);
                 break;
             }
             page.changes.push_back(events[at]);
@@ -103,6 +104,7 @@ TEST_CASE("undo: a page reads unrecorded changes with equal contents only a few 
 TEST_CASE("undo: five times the writes take about five times the reads") {
     const auto work_for = [](std::size_t count, std::size_t entry_size, bool is_shuffled) {
         std::vector<std::string> names;
+        names.reserve(count);
         for (std::size_t number = 0; number < count; ++number) {
             names.push_back(std::to_string(1'000'000 + number));
         }
