@@ -48,16 +48,16 @@ std::optional<std::string> with_placeholders(const std::string& name, const std:
     if (wanted.size() == wanted.count("$") || (known.empty() && !allows_any)) {
         return std::nullopt;
     }
-    if (!allows_any && !std::ranges::includes(known, wanted)) {
-        throw Failure(server::in_quotes(name) +
-                      " has a placeholder in the file, and its value has another $; add "
-                      "--allow-placeholders, or for plain text put single quotes into the file");
-    }
     if (wanted.contains("$") || old.find("\\$") != std::string_view::npos ||
         value.find_first_of("\\\"`\r\n") != std::string::npos) {
         throw Failure(server::in_quotes(name) +
                       " has a placeholder, and also text that needs other quotes; make this change "
                       "in the file by hand");
+    }
+    if (!allows_any && !std::ranges::includes(known, wanted)) {
+        throw Failure(server::in_quotes(name) +
+                      " has a placeholder in the file, and its value has another $; add "
+                      "--allow-placeholders, or for plain text put single quotes into the file");
     }
     return '"' + value + '"';
 }

@@ -154,7 +154,7 @@ void IgnoreRules::add_pattern(std::string_view line, Patterns& patterns) {
 const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder) {
     const auto [entry, is_new] = by_folder_.try_emplace(folder);
     Patterns& patterns = entry->second;
-    if (!is_new) {
+    if (!is_new || file_name_.empty()) {
         return patterns;
     }
     const std::string path = directory_ + folder + file_name_;
@@ -216,7 +216,7 @@ bool IgnoreRules::excludes(std::string_view rest, bool is_folder) {
     bool is_inside = true;
     for (std::size_t at = 0; at < rest.size(); at += parts.back().size() + 1) {
         const std::size_t end = rest.find('/', at);
-        if (is_inside && !file_name_.empty()) {
+        if (is_inside) {
             by_depth.push_back(&patterns_in(std::string(rest.substr(0, at))));
         }
         parts.emplace_back(rest.substr(at, end - at));

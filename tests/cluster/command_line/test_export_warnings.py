@@ -171,10 +171,12 @@ def test_an_env_file_has_only_spellings_that_all_readers_agree_on(cluster, direc
 def test_a_placeholder_of_an_env_file_stays_one(cluster, directory, name):
     folder = Folder(cluster, directory, name)
     for old, value, new in (("${H}/a", "${H}/b c", '"${H}/b c"'), ('"$H/a"', "$H/b", '"$H/b"'),
-                            ("$H", "pa$word", "'pa$word'"), ("'$H/a'", "$H/b", "'$H/b'")):
+                            ("a", "pa$word", "'pa$word'"), ("'$H/a'", "$H/b", "'$H/b'")):
         assert folder.edit("a.env", f"A={old} # c\n", {"A": value})[0] == f"A={new} # c\n"
         folder.cairn("sync", folder.home / "a.env", name, "--dry-run")
-    for value in ("${H}$B", "${H}$(a)", "${H}`a`", '${H}"\nB=1', "${H}${H:-a}"):
+    for value in ("${H}$B", "pa$word", "${H}${H:-a}"):
+        assert "--allow-placeholders" in refusal(folder, "a.env", "A=${H}\n", {"A": value})
+    for value in ("${H}$(a)", "${H}`a`", '${H}"\nB=1'):
         assert "by hand" in refusal(folder, "a.env", "A=${H}\n", {"A": value})
 
 
