@@ -514,19 +514,29 @@ Procedure<std::optional<Problem>> select_names(UndoScope& scope) {
     co_return std::nullopt;
 }
 
+std::size_t bytes_of_names(const Names& names) {
+    std::size_t bytes = 0;
+    for (const std::string& name : names) {
+        bytes += name.size();
+    }
+    return bytes;
+}
+
 // Plans for the names in as many windows as their values need.
 Procedure<std::optional<Problem>> plan_names(UndoScope& scope, Names names, bool has_all) {
     for (std::size_t size = window_names_max; !names.empty() && !scope.page.ends_if_full();) {
         size = std::min(size, names.size());
         const auto end = std::next(names.begin(), static_cast<std::ptrdiff_t>(size));
         const Names window(names.begin(), end);
-        scope.planning.held_bytes = 0;
+        // The planner copies the window's names twice, and its searches do so again.
+        const std::size_t name_bytes = bytes_of_names(names) + 4 * bytes_of_names(window);
+        scope.planning.held_bytes = name_bytes;
         UndoPlanner planner(scope, window, has_all && end == names.end());
         const std::optional<Problem> problem = co_await planner.run();
         if (!problem) {
             names.erase(names.begin(), end);
             has_all = false;
-            const bool has_room = scope.planning.held_bytes < window_bytes_max / 3;
+            const bool has_room = scope.planning.held_bytes < name_bytes + window_bytes_max / 3;
             size = std::min(has_room ? 2 * size : size, window_names_max);
         } else if (problem->reason == Reason::too_many_changes && size > 1) {
             size = std::max<std::size_t>(std::min(size, planner.target_count()) / 2, 1);
@@ -551,8 +561,8 @@ Procedure<std::optional<Problem>> plan_action(const Undo& undo, Planning& planni
         co_return problem ? problem : co_await plan_names(scope, std::move(later), false);
     }
     for (std::string after = request.after; !problem && !page.ends_if_full();) {
-        Result<UndoneWrites::NextNames> next =
-            co_await scope.writes.next_names(after, std::min(request.items_max, listed_names_max));
+        Result<UndoneWrites::NextNames> next = co_await scope.writes.next_names(
+            after, std::min(request.items_max, listed_names_max), planning.held_bytes);
         if (!next || next->names.empty()) {
             co_return next ? std::nullopt : std::optional(next.error());
         }

@@ -30,8 +30,9 @@ class FirstNames {
             found_.has_more = true;
         }
     }
-    // Of the names that it can still take.
+    // Returns the range of the names that it can still take.
     const fsm::NameBounds& bounds() const { return bounds_; }
+    std::size_t bytes() const { return bytes_; }
     UndoneWrites::NextNames take() { return std::move(found_); }
 
  private:
@@ -111,7 +112,8 @@ Procedure<std::optional<Problem>> UndoneWrites::check_range(IndexRange range, In
 // as imports, mostly have their first names in their oldest entries. So it begins with those, in
 // parts of about one page.
 Procedure<Result<UndoneWrites::NextNames>> UndoneWrites::next_names(std::string after,
-                                                                    std::size_t count) {
+                                                                    std::size_t count,
+                                                                    std::size_t& held_bytes) {
     FirstNames first(after, count);
     for (const IndexRange& span : spans_) {
         ChangesQuery query{"", span.first - 1, 0, true};
@@ -128,6 +130,7 @@ Procedure<Result<UndoneWrites::NextNames>> UndoneWrites::next_names(std::string 
                     first.add(std::move(change.name));
                 }
             }
+            held_bytes = first.bytes();
             query.after = length == 1 ? page->next : "";
             if (page->next.empty()) {
                 query.since = query.until;

@@ -26,7 +26,9 @@ class UndoneWrites {
     // only a part of a write.
     Procedure<std::optional<Problem>> check(Index planned_at);
     // Returns the first names after `after`: at most `count`, and fewer if they are long.
-    Procedure<Result<NextNames>> next_names(std::string after, std::size_t count);
+    // While it reads, `held_bytes` has their size.
+    Procedure<Result<NextNames>> next_names(std::string after, std::size_t count,
+                                            std::size_t& held_bytes);
     // These pass on the undone changes. Those of one name come newest first.
     Procedure<std::optional<Problem>> read(const Names& names, bool keys_only, ChangeSink sink);
     Procedure<std::optional<Problem>> read_all(ChangeSink sink);

@@ -124,7 +124,7 @@ def test_a_renamed_value_counts_twice(cluster, name):
     for more in (("--dry-run",), ()):
         done(cairn(ports, "copy", f"{name}/a/", f"{name}/b/", "--atomic", *more))
         refused(cairn(ports, "rename", f"{name}/a/", f"{name}/c/", "--atomic", *more), "too many", "nothing was changed")
-    refused(cairn(ports, "rename", f"{name}/a/", f"{name}/c/"), "they take 2", status=0)
+    refused(cairn(ports, "rename", f"{name}/a/", f"{name}/c/"), "they take several", status=0)
     assert plans.contents(client, f"{name}/") == {**numbered("b/", 5001, "x"), **numbered("c/", 5001, "x")}
 
 

@@ -9,7 +9,7 @@ import { faults_max, ttl_max_ms, ttlMs } from "./import_reader";
 import type { Fault } from "./import_text";
 import { forecast, type Forecast } from "./node_plan";
 
-// Of the values that differ from the file's; the preview has no lines for the rest.
+// The page keeps this much of the values that differ from the file's. The preview has no lines for the rest.
 const kept_bytes_max = 64 << 20;
 
 export interface Item {
