@@ -26,6 +26,7 @@
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
 #include "server/connections/gateway.h"
+#include "server/connections/streams/send_ring.h"
 #include "server/etcd/transport/json_session.h"
 #include "server/gateway/http_session.h"
 #include "server/observe/access_log.h"
@@ -541,6 +542,7 @@ int serve(ServeOptions options) {
     for (const std::string& warning : options.warnings) {
         spdlog::warn("{}", warning);
     }
+    (void)SendRing::is_safe();  // it may fork, which is cheap before the data is loaded
     // The node records its Raft address before it listens there.
     std::optional<OwnAddress> reserved;
     if (options.raft.port == 0) {

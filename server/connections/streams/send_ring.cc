@@ -7,12 +7,38 @@
 #include <utility>
 
 #include <liburing.h>
+#include <linux/seccomp.h>
 #include <spdlog/spdlog.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "raft/core/invariant.h"
 
 namespace cairn::server {
+
+namespace {
+
+// A filter can kill for a system call instead of refusing it, as systemd's does by default.
+bool survives_in_child() {
+    const pid_t child = ::fork();
+    if (child == 0) {
+        ::prctl(PR_SET_DUMPABLE, 0);  // its death is no crash, so it leaves no core file
+        io_uring queues{};
+        if (io_uring_queue_init(1, &queues, 0) == 0) {
+            io_uring_prep_nop(io_uring_get_sqe(&queues));
+            io_uring_submit_and_wait(&queues, 1);
+        }
+        ::_exit(0);
+    }
+    int status = -1;
+    while (child > 0 && ::waitpid(child, &status, 0) < 0 && errno == EINTR) {
+    }
+    return status == 0;
+}
+
+}  // namespace
 
 struct SendRing::Ring {
     struct Message {
@@ -35,10 +61,19 @@ struct SendRing::Ring {
     std::size_t count = 0;
 };
 
+bool SendRing::is_safe() {
+    static const bool is_safe =
+        ::prctl(PR_GET_SECCOMP) != SECCOMP_MODE_FILTER || survives_in_child();
+    return is_safe;
+}
+
 SendRing::SendRing() = default;
 SendRing::~SendRing() = default;
 
 void SendRing::open() {
+    if (!is_safe()) {
+        return give_up(EPERM);
+    }
     ring_ = std::make_unique<Ring>();
     if (ring_->error == EMFILE || ring_->error == ENFILE) {
         ring_.reset();  // the next send tries again

@@ -18,6 +18,10 @@ class SendRing {
     static constexpr std::size_t sends_max = 64;   // between two calls of submit()
     static constexpr std::size_t buffers_max = 8;  // of one send
 
+    // Whether the process survives the ring's system calls. Under a seccomp filter, the first call
+    // lets a child process try them, so it should come while the process is small. Any thread.
+    static bool is_safe();
+
     SendRing();
     ~SendRing();
     SendRing(const SendRing&) = delete;
