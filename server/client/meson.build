@@ -117,6 +117,7 @@ client_sources = files(
   'processes/descendants.cc',
   'processes/exec.cc',
   'processes/guard.cc',
+  'processes/interruption.cc',
   'processes/lock.cc',
   'processes/signal_round.cc',
   'processes/signal_witness.cc',

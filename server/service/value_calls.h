@@ -45,6 +45,7 @@ struct Guard {
     bool is_conditional = false;
     // How long it waits for its name. Only a Put or a Transact that creates one value can wait.
     int wait_ms = 0;
+    bool gives_up = false;     // see Write
     std::string comment = {};  // says why; empty: none
     // It replaces the command's, for a request whose command depends on the state.
     std::optional<std::uint64_t> fingerprint = {};

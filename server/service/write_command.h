@@ -50,6 +50,7 @@ Result<Write> encode_write(const Guard& guard, const Encode& encode) {
         // The node repeats a waiting write itself.
         write.repeat = guard.wait_ms == 0 ? WriteRepeat::after_leader_change : WriteRepeat::never;
         write.wait_ms = guard.wait_ms;
+        write.gives_up = guard.gives_up;
     }
     if (auto problem = guard.comment.empty() ? std::nullopt : add_comment(guard, write)) {
         return std::move(*problem);

@@ -62,6 +62,9 @@ struct Write {
     // How long it waits for its name before its timeout begins; see store/wait/wait_service.h. Only
     // a create (fsm/create_command.h) with an idempotency key can wait.
     int wait_ms = 0;
+    // With wait_ms: it ends all waits with its key, and then makes one attempt out of turn. Its
+    // result therefore holds for them all.
+    bool gives_up = false;
 
     struct Answer {
         fsm::Output output;

@@ -129,7 +129,9 @@ HttpQuestion PutValue::http() const {
     add_if_given("keep_expiry", keep_expiry ? "true" : "", request.target);
     add_if_given("lock", is_setting ? "false" : "", request.target);
     add_if_given("type", std::string(fsm::name_of(type)), request.target);
-    if (wait.count() != 0) {
+    if (gives_up) {
+        add_parameter("wait", "0s", request.target);
+    } else if (wait.count() != 0) {
         add_duration("wait", wait, request.target);
     }
     if (create) {

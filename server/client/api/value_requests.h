@@ -86,6 +86,7 @@ struct PutValue {
     std::string comment = {};
     bool is_setting = false;  // it is no lock, even with `create` and a TTL
     fsm::ValueType type = fsm::ValueType::unknown;
+    bool gives_up = false;  // instead of `wait`: it ends all waits with its key
 
     server::HttpQuestion http() const;
 };

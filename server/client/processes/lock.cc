@@ -9,6 +9,7 @@
 #include <string_view>
 #include <thread>
 #include <utility>
+#include <variant>
 
 #include <spdlog/fmt/fmt.h>
 #include <unistd.h>
@@ -22,6 +23,7 @@
 #include "server/client/api/stream.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/processes/child_process.h"
+#include "server/client/processes/interruption.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -37,6 +39,8 @@ constexpr milliseconds wait_per_stream{30'000};
 // A waiter notices a frozen node only when its response is late.
 constexpr milliseconds wait_per_request{3'000};
 constexpr milliseconds pause_after_failure{1'000};
+// For each of the two requests that follow a signal, because the user waits for the end.
+constexpr milliseconds give_up_timeout{2'000};
 
 // Also advances while the machine sleeps.
 std::int64_t now_ns() {
@@ -153,21 +157,46 @@ void report_failure(const LockOptions& options, const Asked& asked, Session& ses
              : asked.endpoint.text() + ": " + asked.verdict.reason);
 }
 
-// Returns nullopt, after complain(), if somebody else has the value for too long.
-std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up_at_ns,
-                                Session& session) {
-    Endpoints& endpoints = session.endpoints;
-    const std::string holder = holder_text(options);
+// Others needn't wait for the ttl.
+void release(const LockOptions& options, std::uint64_t index, Endpoints& endpoints) {
+    const DeleteValue request{options.name, std::to_string(index)};
+    const Asked asked = call(endpoints, request, {.is_harmless = true}).asked;
+    if (asked.verdict.exit_status != exit_done && !is_lost(asked.verdict)) {
+        complain(fmt::format("{} stays locked for up to {}: {}", in_quotes(options.name),
+                             options.ttl, asked.verdict.reason));
+    }
+}
+
+// Takes the candidate out of the queue, where a proxy may keep its request, and releases what it
+// got.
+void give_up(const LockOptions& options, PutValue create, const Endpoints& used) {
+    Endpoints endpoints = used.copy(std::min(used.timeout(), give_up_timeout), {});
+    create.gives_up = true;
+    const Asked asked = call(endpoints, create).asked;
+    if (asked.verdict.exit_status == exit_done) {
+        release(options, written_index(asked), endpoints);
+    } else if (asked.verdict.unknown) {
+        complain(fmt::format("{} may be locked for up to {}: {}", in_quotes(options.name),
+                             options.ttl, asked.verdict.reason));
+    }
+}
+
+// Returns the lock, or else the last response. It also ends with the stop token of `endpoints`.
+// `create` keeps the key that may have made the lock.
+std::variant<HeldLock, Asked> campaign(const LockOptions& options, PutValue& create,
+                                       std::int64_t give_up_at_ns, Endpoints& endpoints) {
     const bool waits = options.is_election || options.wait.count() != 0;
-    PutValue create{.name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
     bool was_full = false;
     for (Candidacy candidacy;;) {
         create.idempotency_key = candidacy.idempotency_key;
-        const Asked asked = waits ? create_in_turn(create, give_up_at_ns, endpoints)
-                                  : call(endpoints, create).asked;
+        Asked asked = waits ? create_in_turn(create, give_up_at_ns, endpoints)
+                            : call(endpoints, create).asked;
+        if (endpoints.stop().stop_requested()) {
+            return asked;
+        }
         if (asked.verdict.exit_status == exit_done) {
             if (auto held = confirm(options, written_index(asked), candidacy, endpoints)) {
-                return held;
+                return *held;
             }
             continue;
         }
@@ -183,13 +212,33 @@ std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up
         }
         const milliseconds left((give_up_at_ns - now_ns()) / ns_per_ms);
         if (left.count() <= 0 || asked.verdict.exit_status == exit_refused) {
-            report_failure(options, asked, session);
-            return std::nullopt;
+            return asked;
         }
         if (asked.verdict.exit_status == exit_condition) {
             endpoints.mark_served();
         }
     }
+}
+
+// Returns nullopt, after complain(), if somebody else has the value for too long. A signal ends the
+// process, once it holds nothing.
+std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up_at_ns,
+                                Session& session) {
+    const std::string holder = holder_text(options);
+    PutValue create{.name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
+    const Interruption interruption;
+    Endpoints endpoints = session.endpoints.copy(session.endpoints.timeout(), interruption.token());
+    const auto result = campaign(options, create, give_up_at_ns, endpoints);
+    session.endpoints = endpoints.copy(endpoints.timeout(), {});  // it stays with that node
+    if (interruption.token().stop_requested()) {
+        give_up(options, create, endpoints);
+        return std::nullopt;
+    }
+    if (const Asked* const asked = std::get_if<Asked>(&result)) {
+        report_failure(options, *asked, session);
+        return std::nullopt;
+    }
+    return std::get<HeldLock>(result);
 }
 
 void set_deadline(const LockTimes& times, const HeldLock& held, ChildProcess& child) {
@@ -266,16 +315,6 @@ LockedRun run_command(const LockOptions& options, const HeldLock& held,
     return {*ended, is_all_gone, child.stop_signal() != 0};
 }
 
-// Others needn't wait for the ttl.
-void release(const LockOptions& options, const HeldLock& held, Endpoints& endpoints) {
-    const DeleteValue request{options.name, std::to_string(held.index)};
-    const Asked asked = call(endpoints, request, {.is_harmless = true}).asked;
-    if (asked.verdict.exit_status != exit_done && !is_lost(asked.verdict)) {
-        complain(fmt::format("{} stays locked for up to {}: {}", in_quotes(options.name),
-                             options.ttl, asked.verdict.reason));
-    }
-}
-
 }  // namespace
 
 int run_with_lock(const LockOptions& options, Session& session) {
@@ -292,7 +331,7 @@ int run_with_lock(const LockOptions& options, Session& session) {
             return exit_lock_lost;  // the value expires, which gives the process some more time
         }
         if (!run.ended.is_cut_short) {
-            release(options, *held, session.endpoints);
+            release(options, held->index, session.endpoints);
             return run.ended.status;
         }
         complain(in_quotes(options.name) + " was lost, so the command was ended");

@@ -89,6 +89,15 @@ ParameterFault parse_milliseconds(const QueryParameter& parameter, int& out) {
     return std::nullopt;
 }
 
+ParameterFault parse_wait(const QueryParameter& parameter, Parameters& out) {
+    out.gives_up = parameter.value == "0s";
+    if (out.gives_up) {
+        out.wait_ms = 1;
+        return std::nullopt;
+    }
+    return parse_milliseconds(parameter, out.wait_ms);
+}
+
 ParameterFault parse_ttl(const QueryParameter& parameter, Parameters& out) {
     out.ttl_ns = parse_duration(parameter.value);
     return out.ttl_ns ? std::nullopt : ParameterFault(ttl_error(parameter.value));
@@ -244,8 +253,7 @@ constexpr KnownParameter known_parameters[] = {
      [](const auto& given, auto& out) { return parse_number(given, out.known_index.emplace()); }},
     {"after_index", Input::after_name,
      [](const auto& given, auto& out) { return parse_number(given, out.known_index.emplace()); }},
-    {"wait", Input::wait,
-     [](const auto& given, auto& out) { return parse_milliseconds(given, out.wait_ms); }},
+    {"wait", Input::wait, parse_wait},
     {"keys_only", Input::keys_only,
      [](const auto& given, auto& out) { return parse_flag(given, out.keys_only); }},
     {"at_index", Input::at_index, parse_at_index},
@@ -365,6 +373,9 @@ std::optional<std::string> parse_parameters(std::string_view query, std::uint64_
                        : "at can't be used with after: the past doesn't change.";
     }
     const bool is_write = (inputs & Input::idempotency_key) != 0;
+    if (parameters.gives_up && !is_write) {
+        return "wait must be a positive duration of at most 60s, such as 2s.";
+    }
     if (parameters.wait_ms != 0 && !parameters.known_index && !is_write) {
         return is_list ? "wait requires after_index: the index of the list that you have, or 0."
                        : "wait requires after: the index that you know, or 0 if the value doesn't "

@@ -99,6 +99,7 @@ struct Parameters {
     StreamParameters stream;
     std::optional<std::uint64_t> known_index;  // set for a long poll
     int wait_ms = 0;                           // of a long poll or a create; 0: not set
+    bool gives_up = false;                     // wait=0s, for which wait_ms is 1
     std::string comment;                       // empty: not set
     std::string metric_names;                  // separated by commas; empty: all
 };

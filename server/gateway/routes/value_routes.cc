@@ -27,7 +27,7 @@ constexpr std::size_t usual_members_bytes = 48;
 
 Guard guard_of(const ApiRequest& request) {
     return {request.idempotency_key, request.if_match.kind != Precondition::Kind::absent,
-            request.parameters.wait_ms, request.parameters.comment};
+            request.parameters.wait_ms, request.parameters.gives_up, request.parameters.comment};
 }
 
 void add_text_header(std::string_view field, std::string_view text, HttpResponse& response) {
@@ -150,6 +150,7 @@ std::optional<Problem> add_conditions(const ApiRequest& request, Put& put) {
     put.guard.idempotency_key = request.idempotency_key;
     put.guard.is_conditional = request.if_match.kind != Precondition::Kind::absent;
     put.guard.wait_ms = request.parameters.wait_ms;
+    put.guard.gives_up = request.parameters.gives_up;
     const bool must_be_new = request.if_none_match.kind != Precondition::Kind::absent;
     if (int{put.guard.is_conditional} + int{must_be_new} + int{put.prev_index.has_value()} +
             int{put.create} >

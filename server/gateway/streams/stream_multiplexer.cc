@@ -217,8 +217,9 @@ Awaitable<Result<StreamMultiplexer::Command>> StreamMultiplexer::admit_command(
             co_return passing(Reason::overloaded, too_much_buffered);
         }
     }
-    co_return Command{message.id(), parameters.timeout_ms, parameters.wait_ms, std::move(call),
-                      Charge(std::move(static_cast<Charge&>(write)))};
+    co_return Command{message.id(),       parameters.timeout_ms,
+                      parameters.wait_ms, parameters.gives_up,
+                      std::move(call),    Charge(std::move(static_cast<Charge&>(write)))};
 }
 
 Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command,
@@ -234,6 +235,7 @@ Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command
     }
     if (command.wait_ms != 0) {
         guard.wait_ms = command.wait_ms;
+        guard.gives_up = command.gives_up;
         command.write.set(0);  // the service charges a wait itself
         context.is_client_gone = has_ended_waits_;
         waiting_.emplace(id, &context);

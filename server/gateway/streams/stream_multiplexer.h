@@ -60,6 +60,7 @@ class StreamMultiplexer : public StreamSource {
         std::uint64_t id = 0;
         int timeout_ms = 0;
         int wait_ms = 0;
+        bool gives_up = false;
         Charge call;
         Charge write;  // for the values of a large one, and the command for the log
     };

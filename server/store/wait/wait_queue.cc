@@ -17,6 +17,13 @@ std::int64_t bounded_wait_ns(std::int64_t duration_ns) {
     return std::clamp<std::int64_t>(duration_ns, 0, fsm::ttl_ns_max / 100);
 }
 
+// A waiter that has lost very many races goes on with keys that a repetition doesn't find.
+std::uint64_t next_key_number(const fsm::Idempotency& idempotency, fsm::TokenId sender,
+                              const fsm::StateMachine& data) {
+    return fsm::find_key(data, idempotency, sender)
+        .number.value_or(fsm::key_numbers_max + data.applied_index());
+}
+
 }  // namespace
 
 // ---- other nodes
@@ -55,8 +62,8 @@ void WaitQueue::enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request,
     if (waiters_.count(id) != 0) {
         return;
     }
-    if (!has_capacity(request.sender()) || new_waiters_.size() >= 4 * waiters_max ||
-        !fsm::is_storable_prefix(request.name()) ||
+    if ((!has_capacity(request.sender()) && !request.gives_up()) ||
+        new_waiters_.size() >= 4 * waiters_max || !fsm::is_storable_prefix(request.name()) ||
         request.idempotency_key().size() > fsm::idempotency_key_bytes_max) {
         add_reply(id, WaitReply::OVERLOADED);
         return;
@@ -68,7 +75,8 @@ void WaitQueue::enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request,
                   .sender = request.sender(),
                   .arrived_ns = now_ns - bounded_wait_ns(request.waited_ns()),
                   .sequence = ++last_sequence_,
-                  .deadline_ns = now_ns + bounded_wait_ns(request.left_ns())};
+                  .deadline_ns = now_ns + bounded_wait_ns(request.left_ns()),
+                  .gives_up = request.gives_up()};
     waiter.key_hash = fsm::client_key_hash(waiter.idempotency());
     const auto same_key = waiters_.get<by_key>().find(waiter.key());
     const std::optional<std::int64_t> earlier_ns =
@@ -80,11 +88,25 @@ void WaitQueue::enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request,
         // The node needs this to keep the position under the next leader.
         add_reply(id, WaitReply::RESUMED).set_waited_ns(now_ns - *earlier_ns);
     }
+    if (waiter.gives_up) {
+        give_up(waiter, now_ns);
+    }
     ++waiter.queue->second.waiter_count;
     ++counts_by_sender_[waiter.sender];
     changed_.insert(request.name());
     new_waiters_.push_back(id);
     waiters_.insert(std::move(waiter));
+}
+
+// serve() then dismisses the others with its key. One that has a grant goes on with its attempt.
+void WaitQueue::give_up(const Waiter& waiter, std::int64_t now_ns) {
+    if (!given_up_keys_.contains(waiter.idempotency())) {
+        for (auto [next, end] = waiters_.get<by_key>().equal_range(waiter.key()); next != end;
+             ++next) {
+            new_waiters_.push_back(next->id);
+        }
+    }
+    given_up_keys_.save(waiter.idempotency(), waiter.arrived_ns, now_ns);
 }
 
 // A token may have as many waiters as still fit.
@@ -220,6 +242,10 @@ void WaitQueue::serve(const fsm::StateMachine& data, std::int64_t now_ns) {
         if (found == waiters_.end() || found->is_granted || replay(*found, data)) {
             continue;
         }
+        if (found->gives_up || given_up_keys_.contains(found->idempotency())) {
+            dismiss(*found, data);
+            continue;
+        }
         const Waiter* const first = first_of(found->queue->first);
         if (first->is_granted && first->key() == found->key()) {
             grant(*found, now_ns);
@@ -233,6 +259,7 @@ void WaitQueue::serve(const fsm::StateMachine& data, std::int64_t now_ns) {
     }
     advance_changed(data, now_ns);
     saved_positions_.expire(now_ns);
+    given_up_keys_.expire(now_ns);
 }
 
 bool WaitQueue::replay(const Waiter& waiter, const fsm::StateMachine& data) {
@@ -242,6 +269,18 @@ bool WaitQueue::replay(const Waiter& waiter, const fsm::StateMachine& data) {
         remove(waiter);
     }
     return key.is_final;
+}
+
+void WaitQueue::dismiss(const Waiter& waiter, const fsm::StateMachine& data) {
+    if (waiter.gives_up) {
+        // An attempt that is still on its way has the same number, so only one of them is applied.
+        add_reply(waiter.id, WaitReply::GRANTED)
+            .set_key_number(next_key_number(waiter.idempotency(), waiter.sender, data));
+    } else {
+        add_reply(waiter.id, WaitReply::TIMED_OUT)
+            .set_holder_index(waiter.queue->second.holder_index);
+    }
+    remove(waiter);
 }
 
 void WaitQueue::advance_changed(const fsm::StateMachine& data, std::int64_t now_ns) {
@@ -292,10 +331,7 @@ const WaitQueue::Waiter* WaitQueue::first_of(std::string_view name) const {
 // All requests with its key may try, because the state machine applies only one of them.
 void WaitQueue::grant_first(const Waiter& first, const fsm::StateMachine& data,
                             std::int64_t now_ns) {
-    // A waiter that has lost that many races goes on with keys that a repetition doesn't find.
-    first.queue->second.key_number =
-        fsm::find_key(data, first.idempotency(), first.sender)
-            .number.value_or(fsm::key_numbers_max + data.applied_index());
+    first.queue->second.key_number = next_key_number(first.idempotency(), first.sender, data);
     std::vector<const Waiter*> same_key;
     for (auto [next, end] = waiters_.get<by_key>().equal_range(first.key()); next != end; ++next) {
         same_key.push_back(&*next);
@@ -339,8 +375,8 @@ std::int64_t WaitQueue::next_turn_ns() const {
         return next_turn::at_once;
     }
     return std::min(
-        waiters_.empty() ? next_turn::never : waiters_.get<by_deadline>().begin()->deadline_ns,
-        saved_positions_.next_expiry_ns());
+        {waiters_.empty() ? next_turn::never : waiters_.get<by_deadline>().begin()->deadline_ns,
+         saved_positions_.next_expiry_ns(), given_up_keys_.next_expiry_ns()});
 }
 
 }  // namespace cairn::server

@@ -110,6 +110,7 @@ class WaitQueue {
         std::uint64_t sequence = 0;
         std::int64_t deadline_ns = 0;  // of its wait, or of its grant
         bool is_granted = false;
+        bool gives_up = false;
     };
     using Waiters = boost::multi_index_container<
         Waiter,
@@ -121,6 +122,7 @@ class WaitQueue {
     enum Index : std::uint8_t { by_id, by_order, by_key, by_deadline };
 
     void enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request, std::int64_t now_ns);
+    void give_up(const Waiter& waiter, std::int64_t now_ns);
     bool has_capacity(fsm::TokenId sender) const;
     void count(raft::NodeId from, const v1::WaitNote::CountRequest& request);
     void cancel_all(raft::NodeId node, std::int64_t now_ns);
@@ -129,6 +131,8 @@ class WaitQueue {
     void remove(const Waiter& waiter);
     // Returns whether it has granted and removed the waiter, because its key has a final outcome.
     bool replay(const Waiter& waiter, const fsm::StateMachine& data);
+    // Ends the wait of a key that was given up.
+    void dismiss(const Waiter& waiter, const fsm::StateMachine& data);
     void advance_changed(const fsm::StateMachine& data, std::int64_t now_ns);
     void advance(Queues::iterator named, const fsm::StateMachine& data, std::int64_t now_ns);
     const Waiter* first_of(std::string_view name) const;
@@ -144,6 +148,8 @@ class WaitQueue {
     std::vector<Id> new_waiters_;                           // their keys have to be looked up
     std::map<fsm::TokenId, std::size_t> counts_by_sender_;  // none is 0
     SavedPositions saved_positions_;
+    // A proxy can deliver a request after the one that gives it up.
+    SavedPositions given_up_keys_;
     std::map<raft::NodeId, std::int64_t> heard_ns_;
     std::map<raft::NodeId, Outbox> outboxes_;
     std::uint64_t last_sequence_ = 0;

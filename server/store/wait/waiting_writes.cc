@@ -34,7 +34,9 @@ void WaitingWrites::submit(AskedPointer<Write> asked, std::int64_t now_ns) {
     const std::int64_t until_ns = now_ns + asked->query.wait_ms * ns_per_ms;
     asked->deadline_ns = until_ns + asked->timeout_ms * ns_per_ms;
     ids_.emplace(asked.get(), ++last_id_);
-    enqueue(writes_.emplace(last_id_, Waiting{std::move(asked), *create, now_ns, until_ns}).first);
+    Waiting waiting{std::move(asked), *create, now_ns, until_ns};
+    waiting.is_last_attempt = waiting.asked->query.gives_up;
+    enqueue(writes_.emplace(last_id_, std::move(waiting)).first);
 }
 
 void WaitingWrites::enqueue(Writes::iterator write) {
@@ -74,6 +76,7 @@ void WaitingWrites::take_output(v1::WaitNote& note, std::size_t bytes_max, std::
         request.set_sender(write.create.sender);
         request.set_waited_ns(waited_ns < waited_ns_min ? 0 : waited_ns);
         request.set_left_ns(std::max<std::int64_t>(write.until_ns - now_ns, 0));
+        request.set_gives_up(write.asked->query.gives_up);
         bytes += request.ByteSizeLong();
     }
 }

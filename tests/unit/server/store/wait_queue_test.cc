@@ -41,7 +41,7 @@ struct QueueRig {
     }
     void enqueue(std::uint64_t id, const std::string& key, raft::NodeId from = 1,
                  std::int64_t left_ns = 60 * ns_per_s, const std::string& name = "lock",
-                 fsm::TokenId sender = 0) {
+                 fsm::TokenId sender = 0, bool gives_up = false) {
         v1::WaitNote note;
         v1::WaitNote::Enqueue& request = *note.add_enqueues();
         request.set_id(id);
@@ -50,6 +50,7 @@ struct QueueRig {
         request.set_idempotency_fingerprint(7);
         request.set_left_ns(left_ns);
         request.set_sender(sender);
+        request.set_gives_up(gives_up);
         queue.on_note(from, note, ++now_ns);
     }
     void cancel(std::uint64_t id) {
@@ -104,6 +105,28 @@ TEST_CASE("wait queue: a waiter that loses races goes on, and a repetition finds
         const fsm::Output again = rig.write_granted("key");
         CHECK((again.status == fsm::Status::ok && again.replayed && again.index == index));
     }
+}
+
+TEST_CASE("wait queue: giving up refuses an attempt that is still on its way") {
+    QueueRig rig;
+    rig.enqueue(1, "key");
+    rig.release();
+    REQUIRE(rig.serve() == Ids{1});
+    const std::string late = fsm::with_key_number(create_of("key"), rig.last.key_number());
+    rig.apply(create_of("other"));
+    rig.serve();
+
+    rig.enqueue(2, "key", 2, 0, "lock", 0, true);
+    REQUIRE(rig.serve() == Ids{2});
+    CHECK(fsm::is_name_taken(rig.write_granted("key")));
+    rig.release();
+    CHECK(fsm::is_name_taken(rig.apply(late)));
+
+    rig.enqueue(3, "key");
+    CHECK(rig.serve(0, Reply::TIMED_OUT) == Ids{3});
+    rig.serve(SavedPositions::retention_ns);
+    CHECK(rig.queue.size() == 0);
+    CHECK(rig.queue.next_turn_ns() == next_turn::never);
 }
 
 TEST_CASE("wait queue: a waiter learns at once that a late write with its key has the name") {
