@@ -177,13 +177,6 @@ MaybeProblem parse_transaction_json(std::string_view body, Transact& call) {
         return omits_prev_values.error();
     }
     call.transaction.set_omits_prev_values(*omits_prev_values);
-    if (const auto member = json.find("spare_leases"); member != json.end()) {
-        if (!member->is_boolean()) {
-            return invalid("\"spare_leases\" must be true or false.");
-        }
-        call.transaction.set_spares_leases(*member == true);
-        json.erase(member);
-    }
     if (!json.is_object() || json.size() != 1 || !json.contains("operations") ||
         !json["operations"].is_array()) {
         return invalid("The body must be {\"operations\":[…]}.");
