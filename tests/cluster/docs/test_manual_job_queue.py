@@ -1,41 +1,46 @@
-"""Eight workers run each loop of the job queue's guide at the same time."""
-import os
+"""Eight workers run each loop of the job queue's guide at the same time, on a secure cluster."""
 import re
-import subprocess
+import shlex
 import sys
+import urllib.parse
 
 import cluster as harness
 import manual
 from manual_pages import install_client
-from python_programs import PYTHONPATH, urls
+from program import needs
+from secure_shell import AWKWARD_NAME, SecureShell
+from stores import expect
 
 PAGE = "guides/job-queue.md"
-WORKERS, JOBS = 8, 48
+WORKERS, JOBS = 8, 24
 ENTRIES_PER_JOB_MAX = 5
 PROGRAMS = {"sh": ["sh", "-c"], "js": ["node", "--input-type=module", "--no-warnings", "--eval"],
             "python": [sys.executable, "-Buc"]}
+# A worker that splits or tidies these names gets the name of the setting app/db.
+NAMES = [b"2 app/db", b"3\napp/db", b"4\0app/db", b"../app/db", b"folder/", b"folder/5", b"6\xff", b"7\n",
+         AWKWARD_NAME.encode()]
 
 
-def check_workers(cluster: harness.Cluster, directory: str, language: str) -> None:
+def loop_of(language: str) -> tuple[manual.Block, str]:
     [block] = [each for each in manual.blocks(PAGE) if each.language == language]
     loop = re.sub(r"^.*cairn[. ]set\b.*\n", "", block.text, flags=re.MULTILINE)
-    node = cluster.nodes[0]
-    client = node.client()
-    install_client(directory, client.request("GET", "/cairn.js").body.decode())
-    jobs = [f"{number:02}.jpg" for number in range(JOBS)]
-    before = max(client.put(f"queue/{job}", job).json["index"] for job in jobs)
-    environment = harness.clean_environment(CAIRN_ENDPOINT=urls(cluster.nodes), PYTHONPATH=PYTHONPATH,
-                                            PATH=os.path.dirname(harness.binary) + os.pathsep + os.environ["PATH"])
+    return block, shlex.join([*PROGRAMS[language], loop])
 
-    def work() -> list[str]:
-        command = harness.dying_with_parent([*PROGRAMS[language], loop])
-        return subprocess.run(command, env=environment, cwd=directory, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout.splitlines()
 
-    workers = [harness.in_background(work) for _ in range(WORKERS)]
-    lines = sorted(line for finish in workers for line in finish())
-    assert client.request("GET", "/v1/values?prefix=queue/").json["values"] == []
-    entries_per_job = (node.applied() - before) / JOBS
+def check_workers(shell: SecureShell, language: str) -> None:
+    block, loop = loop_of(language)
+    client = shell.client
+    install_client(shell.directory, client.request("GET", "/cairn.js").body.decode())
+    jobs = [f"{number:02}\\n.jpg" for number in range(JOBS)]
+    for job, name in zip(jobs, NAMES + [job.encode() for job in jobs]):
+        expect(client.request("PUT", f"/v1/raw/?name=queue/{urllib.parse.quote(name)}", job.encode()), 201)
+    before = client.put("app/db", "a setting").json["index"]
+
+    workers = [harness.in_background(lambda: shell.run(loop)) for _ in range(WORKERS)]
+    lines = sorted(line for finish in workers for line in finish().splitlines())
+    assert shell.names("app/") == ["app/db"], "a worker has deleted the setting"
+    assert shell.names("queue/") == []
+    entries_per_job = (client.put("last", "").json["index"] - before) / JOBS
     print(f"    {entries_per_job:.1f} log entries for each job; {len(lines) - JOBS} other lines")
     assert lines == [f"resizing {job}" for job in jobs], [line for line in lines if not line.startswith("resizing")][:5]
     assert entries_per_job <= ENTRIES_PER_JOB_MAX
@@ -43,13 +48,17 @@ def check_workers(cluster: harness.Cluster, directory: str, language: str) -> No
 
 
 def test_job_queue_on_the_command_line(make_cluster, directory: str) -> None:
-    check_workers(make_cluster(1), directory, "sh")
+    needs("jq")
+    shell = SecureShell(make_cluster, directory)
+    check_workers(shell, "sh")
+    output = shell.run(f"CAIRN_TOKEN=wrong {loop_of('sh')[1]} || true")
+    assert "token" in output, f"the worker doesn't say why it has no jobs: {output}"
 
 
 def test_job_queue_in_javascript(make_cluster, directory: str) -> None:
-    check_workers(make_cluster(1), directory, "js")
+    check_workers(SecureShell(make_cluster, directory), "js")
 
 
 @manual.covers(f"{PAGE}#Python")
 def test_job_queue_in_python(make_cluster, directory: str) -> None:
-    check_workers(make_cluster(1), directory, "python")
+    check_workers(SecureShell(make_cluster, directory), "python")
