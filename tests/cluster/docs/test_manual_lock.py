@@ -2,16 +2,20 @@
 import contextlib
 import functools
 import http.server
+import json
 import multiprocessing.util
 import os
 import pathlib
 import random
 import re
+import select
+import shlex
 import signal
 import subprocess
 import sys
 import tempfile
 import threading
+import time
 
 import cluster as harness
 import manual
@@ -19,6 +23,7 @@ import stores
 from manual_pages import install_client
 from program import needs
 from python_programs import PYTHONPATH, urls
+from secure_shell import AWKWARD_NAME, SecureShell
 from stores import eventually, expect
 from waiters import Queue
 
@@ -112,13 +117,47 @@ def test_all_programs_share_one_lock(token_cluster, directory):
     commands = [command_of(heading) for heading in HEADINGS]
     assert {block.heading for block in manual.blocks(PAGE)} == {"Distributed lock", *HEADINGS}
     served = expect(token_cluster.nodes[0].client().request("GET", "/cairn.js"), 200)
-    install_client(build_directory().name, served.body.decode())
+    with contextlib.suppress(FileExistsError):
+        install_client(build_directory().name, served.body.decode())
     assert lost_updates(token_cluster, directory, commands * 2) == 0
     manual.followed.update(manual.blocks(PAGE))
 
 
 def test_the_counter_shows_a_program_with_another_lock(token_cluster, directory):
     assert lost_updates(token_cluster, directory, [command_of("curl"), command_of("Go", LOCK, f"{LOCK}/other")]) == 1
+
+
+def script_with_name(heading, name):
+    """The program of a section as a shell script, for the lock `name`."""
+    (block,) = manual.runnable(f"{PAGE}#{heading}")
+    if block.language == "sh":
+        return block.text.replace(LOCK, shlex.quote(name))
+    return shlex.join(command_of(heading, f'"{LOCK}"', lambda _: json.dumps(name)))
+
+
+def test_all_programs_take_any_name_on_a_secure_cluster(make_cluster, directory):
+    shell, name = SecureShell(make_cluster, directory), f"locks/{AWKWARD_NAME}"
+    scripts = [script_with_name(heading, name) for heading in HEADINGS]
+    with contextlib.suppress(FileExistsError):
+        install_client(build_directory().name, shell.client.request("GET", "/cairn.js").body.decode())
+    shell.run(f"cairn set counter 0 && cairn set {shlex.quote(name)} holder")
+    with contextlib.ExitStack() as stack:
+        processes = [stack.enter_context(shell.started(script)) for script in scripts]
+        wanted = [{"name": name, "count": len(scripts)}]
+        eventually(lambda: shell.client.request("GET", "/v1/waiters").json["waiters"] == wanted, "all wait for that name")
+        shell.run(f"cairn delete {shlex.quote(name)}")
+        for heading, process in zip(HEADINGS, processes):
+            status, output = end_of(process)
+            assert status == 0, (heading, output)
+    assert (counter(shell.client), shell.names()) == (len(scripts), ["counter"])
+
+
+def test_programs_say_that_they_do_not_trust_a_node(make_cluster, directory):
+    shell = SecureShell(make_cluster, directory)
+    for heading in ("Go", "Java"):
+        with shell.started(f"unset CAIRN_CA; {shlex.join(command_of(heading))}") as process:
+            assert select.select([process.stdout], [], [], 5 * harness.slowness)[0], f"{heading} prints nothing"
+            assert "certifica" in process.stdout.readline(), heading
 
 
 class FaultyNode(http.server.ThreadingHTTPServer):
@@ -254,6 +293,25 @@ def test_programs_exit_before_a_lock_that_they_cannot_renew_expires(token_cluste
         status, node, client = run_with_faults(token_cluster, directory, heading, fault, ENDLESS_WORK)
         assert status != 0 and len(node.sent("PATCH")) > 2, heading
         assert not harness.is_long_run or client.get(LOCK).status == 200, f"{heading} has outlived its lock"
+
+    check_each(check, ("Go", "Java"), ENDLESS_WORK)
+
+
+@harness.long
+def test_programs_exit_if_the_response_to_a_renewal_stops_after_its_head(token_cluster, directory):
+    def check(heading):
+        renewed_at = []
+
+        def fault(request, forward):
+            if len(request.server.sent("PATCH")) <= 1:
+                renewed_at[:] = [time.monotonic()]
+                return forward()
+            request.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 40\r\n\r\n")
+            return request.rfile.read() or None
+
+        status, _, _ = run_with_faults(token_cluster, directory, heading, fault, ENDLESS_WORK)
+        assert status != 0, heading
+        assert not harness.is_long_run or time.monotonic() - renewed_at[0] < 12, f"{heading} has worked for too long"
 
     check_each(check, ("Go", "Java"), ENDLESS_WORK)
 
