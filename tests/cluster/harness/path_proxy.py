@@ -8,16 +8,18 @@ import subprocess
 import tempfile
 
 import cluster as harness
+import manual
 from client import wait_until
 
 NGINX = shutil.which("nginx") or shutil.which("/usr/sbin/nginx")
 
 
 @contextlib.contextmanager
-def serving(bases_by_path):
-    """Yields the proxy's origin."""
-    page = pathlib.Path(harness.ROOT, "server/docs/proxy.md").read_text(encoding="utf-8")
-    (location,) = re.findall(r"(?ms)^location /cairn/ \{.*?^\}", page)
+def serving(bases_by_path, site=""):
+    """Yields the proxy's origin. `site` has the other directives of its server."""
+    (block,) = [each for each in manual.blocks("proxy.md") if each.heading == "Serve the dashboard below a path"]
+    buffers = re.search(r"(?m)^large_client_header_buffers .*", block.text)[0]  # a server has it only once
+    location = block.text.replace(buffers, "")
     locations = "".join(location.replace("/cairn/", path).replace("http://127.0.0.1:8080", base)
                         for path, base in bases_by_path.items())
     port = harness.free_port()
@@ -25,7 +27,8 @@ def serving(bases_by_path):
         folders = "".join(f"{kind}_temp_path {directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         pathlib.Path(directory, "nginx.conf").write_text(f"""
             daemon off; master_process off; pid {directory}/nginx.pid; events {{}}
-            http {{ access_log off; {folders} server {{ listen 127.0.0.1:{port}; {locations} }} }}""", encoding="utf-8")
+            http {{ access_log off; {folders}
+                    server {{ listen 127.0.0.1:{port}; {buffers} {site} {locations} }} }}""", encoding="utf-8")
         command = [NGINX, "-e", f"{directory}/error.log", "-c", f"{directory}/nginx.conf"]
         with subprocess.Popen(harness.dying_with_parent(command), stdin=subprocess.DEVNULL) as nginx:
             try:
