@@ -93,7 +93,8 @@ scenario("client locks: an abort leaves the queue, and releases a lock that was 
   stop.abort(new Error("stop"));
   await aborted;
   await untilWaiting(admin, 0);
-  assert.deepEqual([await entries(base), staying.endpoint], [before, base]);
+  assert.ok((await entries(base)) <= before + 1, "only giving up may write an entry");
+  assert.equal(staying.endpoint, base);
 
   stop = new AbortController();
   const { cairn, sent, keys } = recording(base, async (url, init) => {
@@ -104,7 +105,7 @@ scenario("client locks: an abort leaves the queue, and releases a lock that was 
   });
   await assert.rejects(cairn.lock("free", assert.fail, { wait: "5m", ttl: "1h", signal: stop.signal }), /stop/);
   await until("it is released", async () => (await admin.history("free")).versions[0]?.value === null);
-  assert.deepEqual([sent.at(-1).wait, keys()], ["1ms", 1]);
+  assert.deepEqual([sent.at(-1).wait, keys()], ["0s", 1]);
 });
 
 scenario("client locks: a lock that was won after a wait longer than its TTL is renewed and held", async () => {

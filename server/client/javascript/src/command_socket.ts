@@ -1,4 +1,4 @@
-// A WebSocket to /v1/stream for one command at a time. It isn't shared, because only closing it withdraws a command.
+// A WebSocket to /v1/stream for one command at a time. It isn't shared, because closing it withdraws a command.
 import { onAbort } from "./abort.js";
 import { parseJson, toJson } from "./names.js";
 import type { SocketPool } from "./socket_pool.js";

@@ -144,6 +144,7 @@ async function contend(campaign: Campaign, waiter: Waiter, sending: AbortSignal)
       waiter.changeKey();
     } catch (error) {
       if (was_aborted || !waiter.is_undecided) signal?.throwIfAborted();
+      if (signal?.aborted) continue; // the next request gives up the wait
       const left_ms = waiter.leftMs();
       const is_taken = hasStatus(error, 412);
       // If all candidates gave up, nobody would lead once there is room again.

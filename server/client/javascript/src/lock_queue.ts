@@ -53,7 +53,7 @@ export class Waiter {
     return this.wait_ms - this.waited();
   }
 
-  /** Returns the lock's index. After the caller's abort, it only finds out whether an earlier request has won. */
+  /** Returns the lock's index. After the caller's abort, it gives up the wait, and finds out whether an earlier request has won. */
   async create(signal: AbortSignal): Promise<number> {
     const { nodes, name, holder, ttl, timeout } = this.claim;
     const call_ms = nodes.callTime(timeout);
@@ -61,7 +61,7 @@ export class Waiter {
     this.grace_ms = Math.min(this.grace_ms, call_ms);
     // Once the lock is known to be taken, retries must not overrun the wait by a whole timeout.
     const limit_ms = Math.min(Math.min(left_ms, round_ms) + call_ms, this.was_refused ? left_ms + 3.5 * this.grace_ms : Infinity);
-    const options = { signal, timeout: this.is_plain ? timeout : `${Math.ceil(limit_ms)}ms`, sender: this.attempt };
+    const options = { signal, timeout: this.is_plain ? timeout : `${Math.ceil(limit_ms)}ms`, sender: this.attempt, waits: !this.is_plain };
     const created = await nodes.ask(setRequest(name, holder, { create: true, ttl }), "keyed", options, objectWith("index", name));
     return (created as { index: number }).index;
   }
@@ -104,11 +104,11 @@ export class Waiter {
     this.needs_watch = this.lacks_sockets && !borrows;
     const wait_ms = is_wanted && (this.socket || borrows || !prefersSockets()) ? round_left_ms : 1;
     const response_ms = Math.min(round_left_ms + this.grace_ms, usual.left_ms);
-    // Closing the connection leaves the queue.
+    // A proxy may keep an aborted request waiting, so the next attempt ends the wait with 0s.
     const waiting = new Attempt(usual.signal, is_wanted ? signal : undefined);
     const began = performance.now();
     try {
-      const reply = await send({ ...this.withKey(usual, `${wait_ms}ms`), response_ms, signal: waiting.signal });
+      const reply = await send({ ...this.withKey(usual, is_wanted ? `${wait_ms}ms` : "0s"), response_ms, signal: waiting.signal });
       const late_ms = performance.now() - began - wait_ms;
       if (reply.status === 412) this.grace_ms = grace_ms_min + Math.max(late_ms, 0);
       else if (late_ms > this.grace_ms / 2) this.grace_ms *= 2;

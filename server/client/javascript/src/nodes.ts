@@ -6,6 +6,7 @@ import { CairnError, errorOf, isMissingValue, isTemporary } from "./error.js";
 import { fetchKeepingMethod } from "./redirects.js";
 import { inStore, withQuery, type Request } from "./requests.js";
 import { readJson, type Reader } from "./responses.js";
+import { Slots } from "./slots.js";
 import { limitedSource } from "./token_function.js";
 import { isTlsFault, moreTelling, unreachable, wasNotSent, withOriginHint } from "./unreachable.js";
 import { parseDuration } from "./values.js";
@@ -38,6 +39,16 @@ export interface CallOptions {
 
 interface AskOptions extends CallOptions {
   sender?: Sender;
+  /** The sender lets the request wait on the node. */
+  waits?: boolean;
+}
+
+interface Call {
+  signal: AbortSignal | undefined;
+  sender: Sender | undefined;
+  timeout_ms: number;
+  give_up_at: number;
+  recordAttempt(): void;
 }
 
 /** One attempt of a call. */
@@ -163,6 +174,8 @@ export class Nodes {
   private at = 0;
   private left = new AbortController();
   private readonly timeout_ms: number;
+  private readonly call_slots = new Slots();
+  private readonly renewal_slots = new Slots();
   readonly token: TokenSource;
   readonly barrier = new Barrier();
 
@@ -234,11 +247,30 @@ export class Nodes {
   }
 
   /** The JSON of a successful response; otherwise throws a CairnError, or the reason of the signal. */
-  async ask(request: Request, repeat: Repeat, { signal, timeout, sender }: AskOptions = {}, read: Reader = readJson): Promise<unknown> {
+  async ask(request: Request, repeat: Repeat, options: AskOptions = {}, read: Reader = readJson): Promise<unknown> {
+    const { signal, timeout, sender, waits } = options;
     const timeout_ms = this.callTime(timeout);
     const give_up_at = performance.now() + timeout_ms;
     const recordAttempt = this.barrier.recorder();
     if (this.barrier.pending.size > 0) await this.barrier.wait(timeout_ms / 2, signal);
+    const slots = waits ? undefined : this.slotsFor(request);
+    const turn = slots?.take(give_up_at - performance.now(), signal, repeat === "harmless" ? undefined : "not_applied");
+    if (turn) await turn;
+    try {
+      return await this.retry(request, repeat, read, { signal, sender, timeout_ms, give_up_at, recordAttempt });
+    } finally {
+      slots?.release();
+    }
+  }
+
+  /** A long poll blocks no call, and a burst of calls delays no renewal of a lock. */
+  private slotsFor({ method, path, headers }: Request): Slots | undefined {
+    if (/[?&]wait=/.test(path)) return undefined;
+    return method === "PATCH" && headers?.["If-Match"] ? this.renewal_slots : this.call_slots;
+  }
+
+  private async retry(request: Request, repeat: Repeat, read: Reader, call: Call): Promise<unknown> {
+    const { signal, sender, timeout_ms, give_up_at, recordAttempt } = call;
     const headers = repeat === "keyed" && !hasIdempotencyKey(request) ? { ...request.headers, "Idempotency-Key": newKey() } : request.headers;
     // A write without time for its response would end as "unknown", although nothing was changed.
     const least_left_ms = repeat === "harmless" ? 0 : Math.min(400, timeout_ms / 4);
