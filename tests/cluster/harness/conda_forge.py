@@ -17,12 +17,12 @@ def program(name, package, optional=False, path=None):
     """Returns the path of the program `name`: the one in PATH, or else that of `package`, which is installed once.
 
     Skips the test if that needs micromamba and there is none. A failed installation fails the test, or skips it if the
-    program is `optional`. `path` is its place in the package, if that isn't bin/NAME.
+    program is `optional`. `path` is its place in the package, if that isn't bin/NAME. Spaces separate packages.
     """
     if found := shutil.which(name):
         return found
     cache = os.path.join(os.path.dirname(os.path.dirname(harness.binary)), "conda-forge")
-    prefix = os.path.join(cache, package.replace("=", "-"))
+    prefix = os.path.join(cache, package.replace("=", "-").replace(" ", "+"))
     os.makedirs(cache, exist_ok=True)
     with open(f"{prefix}.lock", "wb") as lock:  # test files run in parallel
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -49,7 +49,8 @@ def install(package, prefix, timeout_s=INSTALL_TIMEOUT_S):
     if os.path.exists(prefix):
         shutil.rmtree(prefix)  # an earlier installation was interrupted
     ended = subprocess.run(
-        ["micromamba", "create", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge", package],
+        ["micromamba", "create", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge",
+         *package.split()],
         stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout_s, check=False)
     assert ended.returncode == 0, f"micromamba can't install {package}:\n{ended.stdout}{ended.stderr}"
     with open(f"{prefix}/installed", "xb"):

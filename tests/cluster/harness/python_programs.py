@@ -8,6 +8,7 @@ import textwrap
 import unittest
 
 import cluster as harness
+import conda_forge
 from client import wait_until
 from program import MissingTool
 
@@ -23,6 +24,11 @@ raises, logs = _case.assertRaises, _case.assertLogs
 def needs_module(name):
     if importlib.util.find_spec(name) is None:
         raise MissingTool(f"Python's {name} is not installed")
+
+
+def newest_python():
+    """An interpreter with today's libraries. Debian's aiohttp is older than 3.10, which began to repeat requests."""
+    return conda_forge.program("python-with-aiohttp", "aiohttp anyio urllib3", optional=True, path="bin/python")
 
 
 def urls(nodes, scheme="http"):

@@ -1,5 +1,5 @@
 // The JavaScript client's part in test_client_table.py.
-import { existsSync } from "node:fs";
+import { existsSync, openSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const { connect } = await import(process.env.TABLE_MODULE);
@@ -16,6 +16,47 @@ const actions = {
   async many(name, count) {
     process.on("warning", (warning) => warning.name !== "ExperimentalWarning" && console.log(warning.name));
     await Promise.all(Array.from({ length: Number(count) }, () => actions.get(name)));
+  },
+  async flood(name, count) {
+    await actions.many(name, count);
+    for (let file = 0; file < 100; file += 1) openSync("/dev/null");
+  },
+  async crowd(name, count, file) {
+    for (let each = 0; each < Number(count); each += 1) {
+      void cairn.elect(name, "quitter", () => {});
+      void cairn.events(name).next();
+    }
+    await untilExists(file);
+    await actions.get(name);
+  },
+  async share(name, count) {
+    const events = cairn.events(name);
+    const work = async () => {
+      for await (const { value } of events) console.log(value);
+    };
+    const workers = Promise.all([work(), work(), work()]);
+    for (let number = 0; number < Number(count); number += 1) await cairn.set(name, String(number));
+    await workers;
+  },
+  async limits(...cases) {
+    const calls = {
+      name: (size) => cairn.set("n".repeat(size), "1"),
+      value: (size) => cairn.set("a", new Uint8Array(Number(size)).fill(0xff)),
+      comment: (size) => cairn.set("a", "1", { comment: "c".repeat(size) }),
+      operations: (size) => cairn.txn(Array.from({ length: size }, (_, number) => ({ put: { name: `a/${number}`, value: "1" } }))),
+      sum: (size) => cairn.add(`sum/${size}`, BigInt(size)),
+      lock_ttl_ms: (size) => cairn.lock("job", () => {}, { ttl: `${size}ms` }),
+    };
+    for (const [kind, size] of cases.map((each) => each.split("="))) {
+      console.log(await calls[kind](size).then(() => "done", (error) => (error.code === "UNAVAILABLE" ? error.message : "refused")));
+    }
+  },
+  async give_up(name, _how, file) {
+    const request = new AbortController();
+    const ended = Promise.allSettled([cairn.elect(name, "quitter", () => console.log("held"), { ttl: "1h", signal: request.signal })]);
+    await untilExists(file);
+    request.abort();
+    await ended;
   },
   async subscribe(name) {
     const events = cairn.events(name);

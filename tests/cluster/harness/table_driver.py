@@ -1,10 +1,12 @@
 """The Python client's part in test_client_table.py."""
 import concurrent.futures
+import contextlib
 import json
 import os
 import random
 import signal
 import sys
+import threading
 import time
 
 import cairn_client
@@ -17,6 +19,11 @@ def print_outcome(call, *arguments):
         os.write(1, b"missing\n" if call(*arguments) is None else b"done\n")
     except cairn_client.CairnError:
         print("failed")
+
+
+def until_exists(file):
+    while not os.path.exists(file):
+        time.sleep(0.01)
 
 
 def get(name):
@@ -38,6 +45,87 @@ def store(name):
 def many(name, count):
     with concurrent.futures.ThreadPoolExecutor(int(count)) as pool:
         list(pool.map(get, [name] * int(count)))
+
+
+def flood(name, count):
+    many(name, count)
+    with contextlib.ExitStack() as files:
+        for _ in range(100):
+            files.enter_context(open(os.devnull, "rb"))
+
+
+def crowd(name, count, file):
+    for _ in range(int(count)):
+        threading.Thread(target=wait_until_closed, args=(name,), daemon=True).start()
+    with contextlib.ExitStack() as streams:
+        for _ in range(int(count)):
+            streams.enter_context(cairn.events(name))
+        until_exists(file)
+        get(name)
+
+
+def share(name, count):
+    def work():
+        for event in stream:
+            os.write(1, f"{event.value}\n".encode())
+
+    stream = cairn.events(name)
+    for _ in range(3):
+        threading.Thread(target=work, daemon=True).start()
+    for number in range(int(count)):
+        cairn.set(name, str(number))
+    signal.pause()
+
+
+def refused(name):
+    for call in (lambda: cairn.set(name, "1"), lambda: cairn.get(name), cairn.elect(name, "me").acquire):
+        try:
+            call()
+        except cairn_client.CairnError as error:
+            print(error.outcome if error.reason == "tls_failed" else error)
+
+
+def limit(kind, size):
+    size = int(size)
+    calls = {
+        "name": lambda: cairn.set("n" * size, "1"),
+        "value": lambda: cairn.set("a", b"\xff" * size),
+        "comment": lambda: cairn.set("a", "1", comment="c" * size),
+        "operations": lambda: cairn.txn([{"put": {"name": f"a/{number}", "value": "1"}} for number in range(size)]),
+        "sum": lambda: cairn.add(f"sum/{size}", size),
+        "lock_ttl_ms": lambda: cairn.lock("job", ttl=f"{size}ms").acquire(),
+    }
+    try:
+        calls[kind]()
+        print("done")
+    except (cairn_client.CairnError, ValueError) as error:
+        print(error if isinstance(error, cairn_client.UnavailableError) else "refused")
+
+
+def limits(*cases):
+    for case in cases:
+        limit(*case.split("="))
+
+
+def wait_until_closed(name):
+    with contextlib.suppress(cairn_client.CairnError):
+        cairn.elect(name, "quitter", ttl="1h").acquire()
+
+
+def give_up(name, how, file):
+    def interrupt():
+        until_exists(file)
+        os.kill(os.getpid(), signal.SIGINT)
+
+    if how == "close":
+        threading.Thread(target=wait_until_closed, args=(name,), daemon=True).start()
+        until_exists(file)
+        cairn.close()
+        return
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    threading.Thread(target=interrupt, daemon=True).start()
+    with contextlib.suppress(KeyboardInterrupt):
+        wait_until_closed(name)
 
 
 def subscribe(name):
@@ -93,8 +181,7 @@ def hold(name, file):
     try:
         with cairn.lock(name, ttl="1h"):
             print("held")
-            while not os.path.exists(file):
-                time.sleep(0.01)
+            until_exists(file)
     except cairn_client.LockLostError:
         print("lost")
 
@@ -113,4 +200,5 @@ def follow(name):
         signal.pause()
 
 
-globals()[sys.argv[1]](*sys.argv[2:])
+with cairn:
+    globals()[sys.argv[1]](*sys.argv[2:])

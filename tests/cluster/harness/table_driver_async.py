@@ -1,5 +1,6 @@
 """The asyncio client's part in test_client_table.py."""
 import asyncio
+import contextlib
 import json
 import os
 import random
@@ -40,6 +41,79 @@ async def store(name):
 
 async def many(name, count):
     await asyncio.gather(*(get(name) for _ in range(int(count))))
+
+
+async def flood(name, count):
+    await many(name, count)
+    with contextlib.ExitStack() as files:
+        for _ in range(100):
+            files.enter_context(open(os.devnull, "rb"))
+
+
+async def crowd(name, count, file):
+    waiters = asyncio.gather(*(wait_until_closed(name) for _ in range(int(count))))
+    async with contextlib.AsyncExitStack() as streams:
+        for _ in range(int(count)):
+            await streams.enter_async_context(cairn.events(name))
+        await until_exists(file)
+        await get(name)
+        await waiters
+
+
+async def share(name, count):
+    async def work():
+        async for event in stream:
+            print(event.value)
+
+    stream = await cairn.events(name)
+    workers = asyncio.gather(work(), work(), work())
+    for number in range(int(count)):
+        await cairn.set(name, str(number))
+    await workers
+
+
+async def refused(name):
+    for call in (lambda: cairn.set(name, "1"), lambda: cairn.get(name), cairn.elect(name, "me").acquire):
+        try:
+            await call()
+        except cairn_client.CairnError as error:
+            print(error.outcome if error.reason == "tls_failed" else error)
+
+
+async def limit(kind, size):
+    size = int(size)
+    calls = {
+        "name": lambda: cairn.set("n" * size, "1"),
+        "value": lambda: cairn.set("a", b"\xff" * size),
+        "comment": lambda: cairn.set("a", "1", comment="c" * size),
+        "operations": lambda: cairn.txn([{"put": {"name": f"a/{number}", "value": "1"}} for number in range(size)]),
+        "sum": lambda: cairn.add(f"sum/{size}", size),
+        "lock_ttl_ms": lambda: cairn.lock("job", ttl=f"{size}ms").acquire(),
+    }
+    try:
+        await calls[kind]()
+        print("done")
+    except (cairn_client.CairnError, ValueError) as error:
+        print(error if isinstance(error, cairn_client.UnavailableError) else "refused")
+
+
+async def limits(*cases):
+    for case in cases:
+        await limit(*case.split("="))
+
+
+async def wait_until_closed(name):
+    with contextlib.suppress(cairn_client.CairnError):
+        await cairn.elect(name, "quitter", ttl="1h").acquire()
+
+
+async def give_up(name, how, file):
+    task = asyncio.create_task(wait_until_closed(name))
+    await until_exists(file)
+    if how == "cancel":
+        task.cancel()
+    await cairn.close()
+    os._exit(0)  # as uvicorn does after SIGTERM, so nothing can run after close()
 
 
 async def subscribe(name):

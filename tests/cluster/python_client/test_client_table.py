@@ -8,16 +8,20 @@ import http.server
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
 import cluster as harness
+import haproxy
 import stores
-from python_programs import SOURCE, eventually, needs_module, urls
+from python_programs import SOURCE, eventually, needs_module, newest_python, urls
+from waiters import Queue
 
 DRIVER = os.path.join(harness.ROOT, "tests", "cluster", "harness", "table_driver")
 LOCK_SCRIPTS = {
@@ -59,16 +63,19 @@ def command_line(action, name, *rest):
 CLIENTS = {
     "command_line": command_line,
     "javascript": lambda *arguments: ["node", DRIVER + ".mjs", *arguments],
-    "python": lambda *arguments: [sys.executable, "-Bu", DRIVER + ".py", *arguments],
-    "asyncio": lambda *arguments: [sys.executable, "-Bu", DRIVER + "_async.py", *arguments],
+    "python": lambda *arguments: [sys.executable, "-BuWerror", DRIVER + ".py", *arguments],
+    "asyncio": lambda *arguments: [sys.executable, "-BuWerror", DRIVER + "_async.py", *arguments],
+    "newest_asyncio": lambda *arguments: [newest_python(), "-BuWerror", DRIVER + "_async.py", *arguments],
 }
+# Node.js only prints its warnings, and so does Python in a finalizer or a forgotten task.
+WARNING = re.compile(r"(?<!Experimental)Warning\b|Exception ignored|never retrieved|Unclosed |Task was destroyed")
 
 
 class Program:
     def __init__(self, command, environment):
-        self.lines = []
+        self.lines, self.errors = [], tempfile.TemporaryFile("w+")
         self.process = subprocess.Popen(harness.dying_with_parent(command), env=environment, text=True, cwd="/",
-                                        stdout=subprocess.PIPE, start_new_session=True)
+                                        stdout=subprocess.PIPE, stderr=self.errors, start_new_session=True)
         self.wait_for_output = harness.in_background(self.read)
 
     def read(self):
@@ -90,6 +97,12 @@ class Program:
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
 
+    def check_warnings(self):
+        with self.errors:
+            self.errors.seek(0)
+            sys.stderr.write(text := self.errors.read())
+        assert not WARNING.search(text), text
+
 
 class Scene(contextlib.ExitStack):
     """A cluster of one node, and the client under test."""
@@ -105,6 +118,7 @@ class Scene(contextlib.ExitStack):
         path = os.pathsep.join(filter(None, [SOURCE, os.environ.get("PYTHONPATH")]))
         environment = harness.clean_environment(CAIRN_ENDPOINT=",".join(self.endpoints), PYTHONPATH=path, **variables)
         program = Program([*under, *self.command(*map(str, arguments))], {"TABLE_MODULE": str(self.module), **environment})
+        self.callback(program.check_warnings)
         return self.enter_context(contextlib.closing(program))
 
     def add_first_node(self, handle):
@@ -146,15 +160,16 @@ class Scene(contextlib.ExitStack):
         self.cluster.start()
 
 
-def row(but=(), tier=lambda test: test):
-    """`but` lists the clients that lack the feature."""
+def row(but=(), tier=lambda test: test, depends_on_aiohttp=False):
+    """`but` lists the clients that lack the feature. With the newest aiohttp, only long runs have all rows."""
     def add(scenario, client):
         def test(make_cluster):
             if client == "asyncio":
                 needs_module("aiohttp")
             with Scene(client, make_cluster(1)) as scene:
                 scenario(scene)
-        globals()[f"test_{scenario.__name__}_in_{client}"] = tier(test)
+        is_long = client == "newest_asyncio" and not depends_on_aiohttp
+        globals()[f"test_{scenario.__name__}_in_{client}"] = (harness.long if is_long else tier)(test)
 
     return lambda scenario: [add(scenario, client) for client in CLIENTS if client not in but]
 
@@ -225,6 +240,74 @@ def write_without_a_key_and_a_dead_first_node(scene):
 @row(but=["command_line"])  # each process makes one call
 def many_calls_at_once(scene):
     assert (lines := scene.start("many", "a", 30).output()) == ["missing"] * 30, lines
+
+
+@row(but=["command_line"], depends_on_aiohttp=True)
+def more_calls_than_descriptors(scene):
+    lines = scene.start("flood", "a", 750, under=["prlimit", "--nofile=512"]).output()
+    assert lines == ["missing"] * 750, set(lines)
+
+
+@row(but=["command_line"])
+def waiters_and_streams_leave_connections_for_calls(scene):
+    file, queue = pathlib.Path(scene.cluster.directory, "call"), Queue(scene.node.client(), "job")
+    program = scene.start("crowd", "job", 110, file)
+    queue.wait_for(110)
+    file.touch()
+    assert eventually(lambda: program.lines) == ["done"]
+
+
+@row(but=["command_line"])
+def three_readers_of_one_stream(scene):
+    program = scene.start("share", "a", 30)
+    eventually(lambda: "29" in program.lines and len(program.lines) >= 30)
+    assert sorted(map(int, program.lines)) == list(range(30)), program.lines
+
+
+@row(but=["command_line", "javascript"], depends_on_aiohttp=True)  # fetch() only reports a closed connection
+def missing_client_certificate(scene):
+    certs = os.path.join(scene.cluster.directory, "certs")
+    subprocess.run([harness.binary, "certs", certs, "127.0.0.1"], check=True, capture_output=True)
+    ca, own = f"{certs}/ca.crt", f"{certs}/127.0.0.1"
+    scene.node.terminate()
+    scene.cluster.options = ["--tls-cert", f"{own}.crt", "--tls-key", f"{own}.key", "--client-ca", ca,
+                             "--require-client-cert", "--admin-token-file", f"{certs}/admin.token"]
+    scene.node.start()
+    scene.endpoints = [urls([scene.node], "https")]
+    program = scene.start("refused", "a", CAIRN_CA=ca)
+    eventually(lambda: len(program.lines) == 3)
+    assert program.output() == ["not_applied", "None", "not_applied"], program.lines
+
+
+@row(but=["command_line"], depends_on_aiohttp=True)
+def documented_limits(scene):
+    """Each pair is the last size that works, and the first that doesn't."""
+    pairs = [("name", 4096, 4097), ("value", 1 << 20, (1 << 20) + 1), ("comment", 500, 501), ("operations", 10_000, 10_001),
+             ("sum", 2 ** 63 - 1, 2 ** 63), ("sum", -2 ** 63, -2 ** 63 - 1), ("lock_ttl_ms", 1000, 999)]
+    cases = [f"{kind}={size}" for kind, *sizes in pairs for size in sizes]
+    lines = scene.start("limits", *cases).output()
+    assert lines == ["done", "refused"] * len(pairs), list(zip(cases, lines))
+
+
+def check_giving_up(scene, how):
+    file, queue = pathlib.Path(scene.cluster.directory, "end"), Queue(scene.node.client(), "job")
+    scene.endpoints = [scene.enter_context(haproxy.in_front_of([scene.node], scene.cluster.directory))]
+    with queue.growing():
+        program = scene.start("give_up", "job", how, file)
+    file.touch()
+    assert program.output() == []
+    queue.release()
+    assert queue.client.put("job", "next", create=True, query="?wait=1s").status == 201, queue.client.get("job").json
+
+
+@row(but=["command_line"], depends_on_aiohttp=True)
+def cancelled_waiter_behind_haproxy(scene):
+    check_giving_up(scene, "cancel")
+
+
+@row(but=["command_line", "javascript"], depends_on_aiohttp=True)  # its client has no close()
+def closed_waiter_behind_haproxy(scene):
+    check_giving_up(scene, "close")
 
 
 @row(but=["command_line"])

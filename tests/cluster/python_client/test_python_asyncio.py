@@ -7,13 +7,16 @@ import inspect
 import itertools
 import os
 import resource
+import subprocess
+import sys
+import textwrap
 import threading
 import unittest.mock
 
 import cluster as harness
 import metrics
 import stores
-from python_programs import cairn_client, eventually, needs_module, output_of, program, raises, urls
+from python_programs import SOURCE, cairn_client, eventually, needs_module, newest_python, output_of, program, raises, urls
 
 
 def in_loop(test):
@@ -209,6 +212,79 @@ def test_closing_waits_for_the_release_of_a_cancelled_task(cluster, name):
     needs_module("aiohttp")
     asyncio.run(main())
     assert cluster.leader().client().get(name).status == 404
+
+
+def run_strictly(python, nodes, text):
+    """Returns the program's lines and its log. Any warning fails the test."""
+    environment = harness.clean_environment(CAIRN_ENDPOINT=urls(nodes), PYTHONPATH=SOURCE)
+    ended = subprocess.run([python, "-BWerror", "-c", "import asyncio, cairn_client\n" + textwrap.dedent(text)], text=True,
+                           env=environment, capture_output=True, timeout=30 * harness.slowness, check=False)
+    assert ended.returncode == 0 and not any(word in ended.stderr for word in ("Warning", "Unclosed", "Task")), ended.stderr
+    return ended.stdout.splitlines(), ended.stderr
+
+
+def check_leader_resigns(python, cluster, name, main):
+    run_strictly(python, cluster.nodes, textwrap.dedent(f"""
+        async def lead(leads):
+            async with cairn_client.connect_async() as cairn, cairn.elect("{name}", "me", ttl="1h"):
+                leads.set()
+                await asyncio.Event().wait()
+        """) + textwrap.dedent(main))
+    assert cluster.leader().client().get(name).status == 404
+
+
+def test_a_program_cancels_its_leader_and_ends(cluster, name):
+    needs_module("aiohttp")
+    check_leader_resigns(sys.executable, cluster, name, """
+        async def main(steps):
+            task = asyncio.create_task(lead(leads := asyncio.Event()))
+            await leads.wait()
+            task.cancel()
+            for _ in range(steps):
+                await asyncio.sleep(0)
+        for steps in range(12):  # the loop ends at each step of the release
+            asyncio.run(asyncio.wait_for(main(steps), 10))""")
+
+
+def test_anyio_cancels_a_leader(cluster, name):
+    check_leader_resigns(newest_python(), cluster, name, """
+        import anyio
+        async def serve(leads, cancels):
+            async with anyio.create_task_group() as group:
+                group.start_soon(lead, leads)
+                await asyncio.wait_for(leads.wait(), 10)
+                if cancels:
+                    group.cancel_scope.cancel()
+        async def forget():
+            task = asyncio.create_task(serve(leads := asyncio.Event(), False))
+            await asyncio.wait_for(leads.wait(), 10)
+        anyio.run(serve, asyncio.Event(), True)
+        asyncio.run(forget())""")
+
+
+def test_a_later_loop_resumes_a_stream_and_learns_that_a_folder_has_stopped(cluster, name):
+    needs_module("aiohttp")
+    lines, log = run_strictly(sys.executable, cluster.nodes, f"""
+        cairn = cairn_client.connect_async()
+        async def load():
+            return await cairn.follow("{name}/"), await cairn.events("{name}/")
+        async def main():
+            await cairn.set("{name}/a", "1")
+            print(dict(folder.values), folder.is_current(), folder.error and folder.error.code, (await anext(events)).value)
+        folder, events = asyncio.run(load())
+        asyncio.run(main())""")
+    assert lines == ["{} False CLOSED 1"] and log.count("Stopped following") == 1, (lines, log)
+
+
+@in_loop
+async def test_tasks_share_a_listing(cluster, name):
+    async def read(names):
+        return [each async for each in names]
+
+    async with connect(cluster.nodes) as cairn:
+        await cairn.set(name, "1")
+        names = cairn.names(name)
+        assert sum(await asyncio.gather(read(names), read(names)), []) == [name]
 
 
 @in_loop

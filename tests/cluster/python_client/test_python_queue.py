@@ -189,7 +189,7 @@ def test_a_cancelled_task_leaves_the_queue(cluster: harness.Cluster, name: str) 
     leader = cluster.leader()
     first = leader.client().put(name, "test").json["index"]
     asyncio.run(main())
-    assert leader.applied() == first
+    assert leader.applied() <= first + 1, "only giving up may write an entry"
     check_nothing_is_left(leader, name)
 
 
@@ -232,7 +232,7 @@ def test_a_waiter_that_gives_up_as_it_wins_releases_the_lock(cluster: harness.Cl
     with Proxy(leader, close_before_the_response) as proxy, connect(proxy.url) as cairn:
         with mock.patch("cairn_client._tenure._CLEANUP_SECONDS", 30):
             assert failure(cairn.lock(name, ttl="1h", wait=None).acquire).code == "CLOSED"
-        assert proxy.creates[1:] == [(proxy.creates[0][0], "1ms")] and leader.client().get(name).status == 404
+        assert proxy.creates[1:] == [(proxy.creates[0][0], "0s")] and leader.client().get(name).status == 404
 
 
 def test_only_its_holder_takes_a_lost_lock_again(cluster: harness.Cluster, name: str) -> None:

@@ -3,6 +3,7 @@ import filecmp
 import os
 import pathlib
 import pickle
+import re
 import shutil
 import subprocess
 import sys
@@ -182,7 +183,11 @@ def test_install_from_git(cluster, directory):
     shutil.copy(os.path.join(harness.ROOT, "LICENSE"), directory)
     subprocess.run(["sh", "-ec", "git init -q; git add .; git -c user.name=test -c user.email=t@localhost commit -qm all"],
                    cwd=directory, env=harness.clean_environment(GIT_CONFIG_GLOBAL="/dev/null"), check=True)
-    check_installation(cluster, directory, f"git+file://{directory}#subdirectory=server/client/python")
+    page = pathlib.Path(harness.ROOT, "server/docs/python.md").read_text(encoding="utf-8")
+    plain, with_extra = re.findall(r'pip install "(.*git\+file.*)"', page)
+    for source in (plain, with_extra):
+        check_installation(cluster, directory, source.replace("$PWD", directory))
+        shutil.rmtree(os.path.join(directory, "installed"))
 
 
 @harness.long

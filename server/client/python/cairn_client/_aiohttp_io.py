@@ -1,13 +1,14 @@
 """The Io of the asyncio client, on aiohttp. Only connect_async() imports it, so other programs need neither."""
 import asyncio
 import contextlib
+import dataclasses
 import inspect
 import math
 import ssl
 import sys
 import weakref
-from collections import deque
-from collections.abc import Awaitable, Callable
+from collections import defaultdict, deque
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from typing import Any, cast
 from urllib.parse import SplitResult
 
@@ -16,8 +17,8 @@ import yarl
 
 from ._clock import monotonic, stopwatch
 from ._connection import Tls
-from ._errors import error_of
-from ._io import INVALID_RESPONSE, Cancelled, Exchange, NetworkFailure, Reply, Result, Work
+from ._errors import UnavailableError, error_of, log
+from ._io import INVALID_RESPONSE, Cancelled, Exchange, NetworkFailure, Pool, Reply, Result, Work, current_task
 
 if sys.version_info >= (3, 11):
     from asyncio import timeout
@@ -28,12 +29,18 @@ _POLL_SECONDS = 0.1
 _CONNECT_SECONDS_MAX = 4.99  # aiohttp rounds a longer limit up to a whole second
 _TLS_CHECK_SECONDS = 1
 _RESUME_SECONDS = 1
+_CALLS_MAX = 100  # in progress, for each pool
+_LINGER_SECONDS = 0.5  # how long a cancelled task still waits for its cleanup
+_RESTARTS_MAX = 10
 _BACKLOG_BYTES = 32 << 10  # after a read of this size, the kernel probably has more
-_FAILURES = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, asyncio.TimeoutError, OSError)
+_PIECE_BYTES = 1 << 20  # aiohttp warns of a larger body
+_FAILURES = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, asyncio.TimeoutError, OSError, NetworkFailure)
 _TOO_LATE = "the node did not respond in time"
 
 
 def _failure_of(error: BaseException) -> NetworkFailure:
+    if isinstance(error, NetworkFailure):
+        return error
     if isinstance(error, asyncio.TimeoutError):
         return NetworkFailure(_TOO_LATE)
     if isinstance(error, aiohttp.ClientConnectorError):
@@ -47,25 +54,78 @@ def _within(deadline: float) -> contextlib.AbstractAsyncContextManager[object]:
     return timeout(None if deadline == math.inf else deadline - monotonic())
 
 
-async def _on_connection(_session: object, context: Any, _details: object) -> None:
-    """Newer versions of aiohttp repeat a PUT or DELETE whose connection broke, but only the client's rules may do that."""
-    if context.trace_request_ctx.has_sent:
-        raise NetworkFailure("the node closed the connection")
+class _Response(aiohttp.ClientResponse):
+    """aiohttp 3.10 repeats a request whose connection broke, and drops the cause. It doesn't for an error of ours."""
+
+    async def start(self, connection: Any) -> aiohttp.ClientResponse:
+        try:
+            return await super().start(connection)
+        except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
+            raise _failure_of(error) from None
 
 
 async def _on_request_sent(_session: object, context: Any, _details: object) -> None:
     context.trace_request_ctx.has_sent = True
 
 
+async def _pieces(body: bytes) -> AsyncIterator[bytes]:
+    for start in range(0, len(body), _PIECE_BYTES):
+        yield body[start:start + _PIECE_BYTES]
+
+
 def _new_session() -> aiohttp.ClientSession:
     trace: Any = aiohttp.TraceConfig()
-    trace.on_connection_create_start.append(_on_connection)
-    trace.on_connection_reuseconn.append(_on_connection)
     trace.on_request_headers_sent.append(_on_request_sent)
-    # Each stream and each waiter for a lock keeps a connection, so their number has no limit.
+    # Each stream and each waiter for a lock keeps a connection, so only slot() limits the calls.
     return aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0, use_dns_cache=False), trace_configs=[trace],
-                                 cookie_jar=aiohttp.DummyCookieJar(), auto_decompress=False,
+                                 cookie_jar=aiohttp.DummyCookieJar(), auto_decompress=False, response_class=_Response,
                                  skip_auto_headers=("Accept-Encoding", "Content-Type"))
+
+
+async def _closing(sessions: list[aiohttp.ClientSession]) -> AsyncGenerator[None, None]:
+    """asyncio.run() closes async generators after its last task, so no connection outlives its loop."""
+    try:
+        yield
+    finally:
+        for session in sessions:
+            await session.close()
+
+
+async def _restarting(work: Callable[[], Work[Result]]) -> Result:
+    for _ in range(_RESTARTS_MAX):
+        try:
+            await asyncio.sleep(0)
+            return await work()
+        except asyncio.CancelledError:
+            while getattr(asyncio.current_task(), "uncancel", int)():  # or Python 3.11 takes a timeout for a cancellation
+                continue
+    return await work()
+
+
+def _start_cleanup(name: str, work: Callable[[], Work[Result]]) -> "asyncio.Task[Result]":
+    """asyncio.run() cancels all tasks at its end, and then waits for them. This task outlasts that."""
+    coroutine = _restarting(work)
+    coroutine.send(None)  # a coroutine that hasn't begun can't catch its cancellation
+    return asyncio.create_task(coroutine, name=name)
+
+
+def _log_failure(task: "asyncio.Task[Any]") -> None:
+    if not task.cancelled() and (error := task.exception()):
+        log.warning("The cleanup after a cancelled task failed: %s", error)
+
+
+async def _await_cleanup(task: "asyncio.Task[Result]") -> Result:
+    """A cancelled caller stays a moment, because the loop may end with it. AnyIO cancels it again at each await."""
+    try:
+        await asyncio.wait([task])
+    except asyncio.CancelledError:
+        task.add_done_callback(_log_failure)
+        end = monotonic() + _LINGER_SECONDS
+        while not task.done() and (left := end - monotonic()) > 0:
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.wait([task], timeout=left)
+        raise
+    return task.result()
 
 
 class _Watchdog:
@@ -106,7 +166,7 @@ class _Lines:
     """aiohttp's readline() is slower, and refuses long lines."""
 
     def __init__(self, response: aiohttp.ClientResponse) -> None:
-        self._content, self._watchdog = response.content, _Watchdog(response)
+        self._content, self._watchdog, self._loop = response.content, _Watchdog(response), asyncio.get_running_loop()
         self._lines: deque[bytes] = deque()
         self._partial: list[bytes] = []
         self._silent_since: float | None = None  # it outlasts a cancelled read
@@ -125,6 +185,8 @@ class _Lines:
         return self._lines.popleft()
 
     async def _read(self, exchange: Exchange) -> bytes:
+        if self._loop.is_closed():
+            raise NetworkFailure("the connection has ended with its event loop")
         try:
             if data := self._content.read_nowait():
                 self._silent_since = None
@@ -196,33 +258,70 @@ class AiohttpIo:
     def __init__(self, tls: Tls) -> None:
         self._tls, self._is_closed = tls, False
         self._tls_context: tuple[float, ssl.SSLContext] | None = None  # with the time of its last check
+        self._accepting: set[SplitResult] = set()  # the nodes whose last exchange had a response
         self._loop: asyncio.AbstractEventLoop | None = None
         self._session: aiohttp.ClientSession | None = None
-        self._distrusted: list[aiohttp.ClientSession] = []  # their streams go on
+        self._sessions: list[aiohttp.ClientSession] = []  # also the distrusted ones, whose streams go on
+        self._closer: AsyncGenerator[None, None] | None = None
+        self._pools: dict[Pool, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(_CALLS_MAX))
         self._tasks: dict[asyncio.Task[Any], bool] = {}  # with whether each must finish
         self._streams: weakref.WeakSet[_Lines] = weakref.WeakSet()
 
-    async def close(self) -> None:
-        self._is_closed = True
-        sessions, self._session, self._distrusted = [*filter(None, [self._session]), *self._distrusted], None, []
+    async def close(self, settle: Callable[[object], Work[None]]) -> None:
+        """settle(caller) waits for the program's tasks that still have to clean up."""
+        async def close_all() -> None:
+            for session in self._sessions:
+                await session.close()
+            closer, self._closer = self._closer, None
+            if closer:
+                await closer.aclose()
+            await settle(caller)
+            while others := [task for task in self._tasks if task is not caller and task.get_loop() is loop]:
+                await asyncio.wait(others)
+
+        self._is_closed, caller, loop = True, asyncio.current_task(), asyncio.get_running_loop()
         for task, must_finish in self._tasks.items():
-            if not must_finish and task is not asyncio.current_task():
+            if not must_finish and task is not caller and task.get_loop() is loop:
                 task.cancel()
         for lines in self._streams:
             lines.close()
-        for session in sessions:
-            await session.close()
-        await asyncio.sleep(0)  # a task that was just cancelled begins its release now
-        while others := [task for task in self._tasks if task is not asyncio.current_task()]:
-            await asyncio.wait(others)
+        await _await_cleanup(_start_cleanup("cairn-close", close_all))
 
-    def _open_session(self) -> aiohttp.ClientSession:
+    def _enter_loop(self) -> None:
         if self._loop is not (loop := asyncio.get_running_loop()):
             if self._loop is not None and not self._loop.is_closed():
                 raise RuntimeError("this client belongs to another event loop; call connect_async() in each loop")
-            self._loop, self._session, self._distrusted = loop, None, []
-        self._session = self._session or _new_session()
+            self._loop, self._session, self._sessions, self._closer = loop, None, [], None
+            self._pools.clear()
+
+    async def _open_session(self) -> aiohttp.ClientSession:
+        self._enter_loop()
+        if self._closer is None:
+            self._closer = _closing(self._sessions)
+            await anext(self._closer)
+        if self._session is None:
+            self._session = _new_session()
+            self._sessions.append(self._session)
         return self._session
+
+    @contextlib.asynccontextmanager
+    async def slot(self, pool: Pool, deadline: float) -> AsyncIterator[None]:
+        if pool is None:
+            yield
+            return
+        if not self._is_closed:
+            self._enter_loop()
+        semaphore = self._pools[pool]
+        try:
+            async with _within(deadline if semaphore.locked() else math.inf):
+                await semaphore.acquire()
+        except asyncio.TimeoutError:
+            raise UnavailableError(f"The call timed out behind {_CALLS_MAX} others of this client; "
+                                   "make fewer calls at once, or raise `timeout`.", outcome="not_applied") from None
+        try:
+            yield
+        finally:
+            semaphore.release()
 
     def _options(self, url: SplitResult, exchange: Exchange) -> dict[str, Any]:
         connect_seconds = min(max(exchange.connect_deadline - monotonic(), 0.001), _CONNECT_SECONDS_MAX)
@@ -236,18 +335,26 @@ class AiohttpIo:
 
     async def send(self, url: SplitResult, method: str, target: str, body: bytes | None, headers: dict[str, str],
                    exchange: Exchange) -> Reply:
+        if body and url.scheme == "https" and url not in self._accepting:
+            # With TLS 1.3, a node refuses a certificate after the handshake. asyncio misses that if it is still writing.
+            await self.send(url, "GET", "/livez", None, {}, dataclasses.replace(exchange))
         address, options = yarl.URL(url.geturl() + target, encoded=True), self._options(url, exchange)
+        content: bytes | AsyncIterator[bytes] | None = body
+        if body and len(body) > _PIECE_BYTES:
+            content, headers = _pieces(body), headers | {"Content-Length": str(len(body))}
         own_session = _new_session() if self._is_closed else None  # a lock is still released after close()
         try:
             async with _within(exchange.deadline):
-                session = own_session or self._open_session()
-                async with session.request(method, address, data=body, headers=headers, **options) as response:
+                session = own_session or await self._open_session()
+                async with session.request(method, address, data=content, headers=headers, **options) as response:
                     data = await response.read()
         except _FAILURES as error:
+            self._accepting.discard(url)
             raise _failure_of(error) from None
         finally:
             if own_session:
                 await own_session.close()
+        self._accepting.add(url)
         return Reply(response.status, response.headers.get("Content-Type", ""), data)
 
     async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> _Lines:
@@ -256,7 +363,7 @@ class AiohttpIo:
         address, options = yarl.URL(url.geturl() + target, encoded=True), self._options(url, exchange)
         try:
             async with _within(exchange.deadline):
-                response = await self._open_session().get(address, headers=headers, **options)
+                response = await (await self._open_session()).get(address, headers=headers, **options)
                 if response.status == 200:
                     self._streams.add(lines := _Lines(response))
                     return lines
@@ -267,8 +374,6 @@ class AiohttpIo:
 
     def distrust(self, url: SplitResult) -> None:
         """aiohttp can't drop the connections to one node. The old session's idle ones end after their keep-alive time."""
-        if self._session is not None:
-            self._distrusted.append(self._session)
         self._session = None
 
     async def pause(self, seconds: float, cancelled: Cancelled) -> None:
@@ -288,17 +393,27 @@ class AiohttpIo:
     def new_signal(self) -> _Signal:
         return _Signal()
 
-    def new_reading(self, disconnect: Callable[[], None]) -> Reading:
-        return Reading(lambda work: self._start("cairn-connect", work, False), disconnect)
+    def new_mutex(self) -> asyncio.Lock:
+        return asyncio.Lock()
 
-    def _start(self, name: str, work: Work[Result], must_finish: bool) -> "asyncio.Task[Result]":
-        task = asyncio.create_task(work, name=name)
+    def new_reading(self, disconnect: Callable[[], None]) -> Reading:
+        return Reading(lambda work: self.start("cairn-connect", work), disconnect)
+
+    def is_stranded(self, task: "asyncio.Task[Any]") -> bool:
+        """Whether the task was cancelled, or the program has gone on without its loop."""
+        loop = task.get_loop()
+        return task.cancelled() or loop.is_closed() or (not loop.is_running() and current_task() is not None)
+
+    def _track(self, task: "asyncio.Task[Result]", must_finish: bool) -> "asyncio.Task[Result]":
         self._tasks[task] = must_finish
         task.add_done_callback(self._tasks.pop)
         return task
 
-    def spawn(self, name: str, work: Callable[[], Work[object]], *, must_finish: bool = False) -> Callable[[], object]:
-        return self._start(name, work(), must_finish).cancel
+    def start(self, name: str, work: Work[Result]) -> "asyncio.Task[Result]":
+        return self._track(asyncio.create_task(work, name=name), False)
 
-    async def finish(self, work: Work[Result]) -> Result:
-        return await asyncio.shield(self._start("cairn-release", work, True))
+    def spawn(self, name: str, work: Callable[[], Work[object]], *, must_finish: bool = False) -> Callable[[], object]:
+        return (self._track(_start_cleanup(name, work), True) if must_finish else self.start(name, work())).cancel
+
+    async def finish(self, work: Callable[[], Work[Result]]) -> Result:
+        return await _await_cleanup(self._track(_start_cleanup("cairn-release", work), True))

@@ -28,27 +28,32 @@ class AsyncStream(AsyncIterator[Change]):
 
     def __init__(self, io: "AiohttpIo", reader: StreamReader, on_synced: Callable[[], object] | None) -> None:
         self._io, self._reader, self._on_synced = io, reader, on_synced
-        self._reading = io.new_reading(reader.disconnect)
+        self._reading, self._mutex = io.new_reading(reader.disconnect), io.new_mutex()
 
     async def __aenter__(self) -> "AsyncStream":
-        if not self._reader.has_connected and not self._reader.ending.is_closed:
-            await self._reading.run(self._reader.receive, in_task=True)
+        if not self._reader.has_connected:
+            async with self._mutex:
+                if not self._reader.has_connected and not self._reader.ending.is_closed:
+                    await self._reading.run(self._reader.receive, in_task=True)
         return self
 
     def __await__(self) -> Generator[Any, None, "AsyncStream"]:
         return self.__aenter__().__await__()
 
+    async def _take(self) -> Change | None:
+        reader = self._reader
+        async with self._mutex:
+            while not reader.pending and not reader.is_closed():
+                await self._reading.run(reader.fill, in_task=not reader.is_connected())
+            return None if reader.is_closed() else reader.pending.popleft()
+
     async def __anext__(self) -> Change:
         """After a cancellation, the next read misses nothing. If none follows within a second, the connection ends."""
-        reader = self._reader
-        if not reader.has_connected:
-            await self
-        while not reader.is_closed():
-            if not reader.pending:
-                await self._reading.run(reader.fill, in_task=not reader.is_connected())
-            elif (change := reader.pending.popleft()).type != "synced":
+        await self
+        while change := await self._take():
+            if change.type != "synced":
                 return change
-            elif self._on_synced:
+            if self._on_synced:
                 await self._io.resolve(self._on_synced())
         await self.aclose()
         raise StopAsyncIteration
@@ -108,23 +113,24 @@ class AsyncLock(LockTurns):
 class _Items(AsyncIterator[Result]):
     """An async generator would need its own task to end after a `break`."""
 
-    def __init__(self, pages: Pages[Result]) -> None:
-        self._pages = pages
+    def __init__(self, io: "AiohttpIo", pages: Pages[Result]) -> None:
+        self._pages, self._mutex = pages, io.new_mutex()
         self._page: Iterator[Result] = iter(())
 
     async def __anext__(self) -> Result:
-        while True:
-            for item in self._page:
-                return item
-            if (page := await self._pages.next_page()) is None:
-                raise StopAsyncIteration
-            self._page = iter(page)
+        async with self._mutex:
+            while True:
+                for item in self._page:
+                    return item
+                if (page := await self._pages.next_page()) is None:
+                    raise StopAsyncIteration
+                self._page = iter(page)
 
 
 def _iterating(method: Callable[Concatenate[Listings, _Parameters], Pages[Result]]
                ) -> Callable[Concatenate["AsyncClient", _Parameters], AsyncIterator[Result]]:
     def call(client: "AsyncClient", /, *arguments: _Parameters.args, **options: _Parameters.kwargs) -> AsyncIterator[Result]:
-        return _Items(method(Listings(client._nodes), *arguments, **options))
+        return _Items(client._io, method(Listings(client._nodes), *arguments, **options))
 
     describe(call, method, AsyncIterator)
     return call
@@ -145,7 +151,7 @@ class AsyncClient(Calls):
     def follow(self, prefix: Name, on_change: Callable[[Values], object] | None = None, *,
                timeout: Duration | None = None) -> AsyncFolder:
         """Returns a folder that `async with` or `await` loads and keeps current. `on_change` may be async."""
-        return AsyncFolder(self._nodes, prefix, on_change, self._nodes.call_seconds(timeout))
+        return AsyncFolder(self._nodes, self._io, prefix, on_change, self._nodes.call_seconds(timeout))
 
     def watch(self, name: Name, *, prefix: bool | None = None, on_synced: Callable[[], object] | None = None,
               timeout: Duration | None = None) -> AsyncStream:
@@ -169,7 +175,7 @@ class AsyncClient(Calls):
     async def close(self) -> None:
         """Ends all calls, streams and folders. Locks become invalid, and are released when their blocks end."""
         self._nodes.is_closed = True
-        await self._io.close()
+        await self._io.close(self._nodes.close)
 
     aclose = close
 

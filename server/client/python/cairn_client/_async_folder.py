@@ -1,17 +1,29 @@
 """A folder that one task keeps in memory, while another runs its callback."""
 import math
 from collections.abc import Callable, Generator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from ._arguments import Duration
+from ._arguments import Duration, Name
+from ._errors import CairnError, log
 from ._follower import Follower, Values
+from ._nodes import Nodes
 from ._stream_reader import Subscription
+
+if TYPE_CHECKING:
+    from asyncio import Task
+
+    from ._aiohttp_io import AiohttpIo
 
 
 class AsyncFolder(Follower):
     """The result of follow(). `async with` or `await` loads it, and raises the errors of that and of the first callback."""
-    _subscription: Subscription | None = None  # the first one
-    _stop_reader: Callable[[], object] | None = None
+
+    def __init__(self, nodes: Nodes, io: "AiohttpIo", prefix: Name, on_change: Callable[[Values], object] | None,
+                 seconds: float) -> None:
+        super().__init__(nodes, prefix, on_change, seconds)
+        self._io = io
+        self._subscription: Subscription | None = None  # the first one
+        self._reader: Task[None] | None = None
 
     @property
     def values(self) -> Values:
@@ -22,10 +34,12 @@ class AsyncFolder(Follower):
     @property
     def error(self) -> BaseException | None:
         """The failure of the connection or of the last callback."""
+        self._check_reader()
         return self._connection_error or self._callback_error
 
     def is_current(self) -> bool:
         """Whether a node has confirmed the values within the last three heartbeats."""
+        self._check_reader()
         return self._is_current()
 
     async def wait_for(self, index: int, timeout: Duration | None = None) -> None:
@@ -37,8 +51,8 @@ class AsyncFolder(Follower):
         """Stops following, and keeps the last values. It doesn't wait for a running callback."""
         self._closed = True
         self._changed.set()
-        if self._stop_reader and self._subscription:
-            self._stop_reader()
+        if self._reader and self._subscription and not self._reader.get_loop().is_closed():
+            self._reader.cancel()
             self._subscription.close()  # the task may not have begun
 
     aclose = close
@@ -46,6 +60,15 @@ class AsyncFolder(Follower):
     def _check_loaded(self) -> None:
         if self._subscription is None:
             raise RuntimeError("the folder isn't loaded; use `async with cairn.follow(…)` or `await cairn.follow(…)`")
+        self._check_reader()
+
+    def _check_reader(self) -> None:
+        """Only a later use is a fault, because many programs end without closing their folders."""
+        if self._reader and not self._is_closed() and self._io.is_stranded(self._reader):
+            self._closed = True
+            self._connection_error = CairnError("The folder's event loop has ended or cancelled it; "
+                                                "call follow() in the loop that uses the folder.", code="CLOSED")
+            log.error("Stopped following %s: %s", self._path, self._connection_error)
 
     async def _read(self) -> None:
         await self._follow(self._subscription, self._is_closed)
@@ -64,7 +87,7 @@ class AsyncFolder(Follower):
         if self._subscription is not None:
             return self
         self._subscription = await self._load()
-        self._stop_reader = self._nodes.io.spawn("cairn-follow", self._read)
+        self._reader = self._io.start("cairn-follow", self._read())
         try:
             await self._call_back(is_first=True)
         except BaseException:

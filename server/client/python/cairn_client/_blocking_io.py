@@ -1,4 +1,5 @@
 """The Io of the blocking client, with sockets of urllib3 and with threads. None of its coroutines suspends."""
+import contextlib
 import http.client
 import math
 import os
@@ -9,7 +10,7 @@ from urllib.parse import SplitResult
 
 from ._connection import TimedSocket, Tls, limited_by, new_pool, open_stream, pause, start_thread
 from ._errors import error_of
-from ._io import Cancelled, Exchange, Reply, Result, Work, run
+from ._io import Cancelled, Exchange, Pool, Reply, Result, Work, run
 
 
 class _Lines:
@@ -82,6 +83,9 @@ class BlockingIo:
             finally:
                 socket.disconnect()
 
+    def slot(self, pool: Pool, deadline: float) -> contextlib.AbstractAsyncContextManager[object]:
+        return contextlib.nullcontext()  # the program's threads limit the calls, and few connections stay open after them
+
     def distrust(self, url: SplitResult) -> None:
         self._pools.pop(url, None)
 
@@ -98,5 +102,5 @@ class BlockingIo:
         start_thread(name, lambda: run(work()))
         return lambda: None  # a thread notices within a poll that its work is over
 
-    async def finish(self, work: Work[Result]) -> Result:
-        return await work
+    async def finish(self, work: Callable[[], Work[Result]]) -> Result:
+        return await work()

@@ -7,7 +7,7 @@ from ._blocking_io import BlockingIo
 from ._calls import Calls
 from ._folder import Folder
 from ._follower import Values
-from ._io import Result, Work, run
+from ._io import Result, Work, caller, run
 from ._listings import Listings, Pages
 from ._lock import Lock
 from ._nodes import Nodes
@@ -94,7 +94,7 @@ class Client:
 
     def close(self) -> None:
         """Ends all calls, streams and folders. Locks become invalid, and are released when their blocks end."""
-        self._nodes.is_closed = True
+        run(self._nodes.close(caller()))
         self._io.close()
 
     def __enter__(self) -> "Client":

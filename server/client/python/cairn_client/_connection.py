@@ -127,7 +127,11 @@ class TimedSocket(io.RawIOBase):
                 raise
 
     def readinto(self, buffer: Any) -> int:
-        return self._transfer(self._socket.recv_into, buffer, _urllib3.util.wait_for_read)
+        try:
+            return self._transfer(self._socket.recv_into, buffer, _urllib3.util.wait_for_read)
+        except NetworkFailure:
+            self.disconnect()  # the error's traceback would keep the socket open
+            raise
 
     def readable(self) -> bool:
         return True

@@ -7,9 +7,11 @@ import http.client
 import json
 import math
 import sys
+import threading
 from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, Literal, NamedTuple, Protocol, TypeVar
 from urllib.parse import SplitResult
 
 from ._errors import UnavailableError
@@ -17,6 +19,8 @@ from ._errors import UnavailableError
 Cancelled = Callable[[], bool]
 Result = TypeVar("Result")
 Work = Coroutine[Any, Any, Result]
+# Locks have their own pool, so that a burst of calls delays no renewal. A request that waits on the node uses none.
+Pool = Literal["calls", "locks"] | None
 
 
 class NetworkFailure(http.client.HTTPException):
@@ -76,6 +80,9 @@ class Io(Protocol):
     async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> Lines:
         """Raises the CairnError of any status but 200."""
 
+    def slot(self, pool: Pool, deadline: float) -> AbstractAsyncContextManager[object]:
+        """Limits the calls in progress, and so their connections. Raises UnavailableError at the deadline."""
+
     def distrust(self, url: SplitResult) -> None:
         """Later requests use none of the present connections."""
 
@@ -89,8 +96,8 @@ class Io(Protocol):
     def spawn(self, name: str, work: Callable[[], Work[object]], *, must_finish: bool = False) -> Callable[[], object]:
         """Runs `work` in the background, and returns a function that may end it early. close() waits if it must finish."""
 
-    async def finish(self, work: Work[Result]) -> Result:
-        """Awaits `work`, which goes on if the caller is cancelled."""
+    async def finish(self, work: Callable[[], Work[Result]]) -> Result:
+        """Awaits `work`, which goes on if the caller is cancelled. It starts again if it is cancelled itself."""
 
 
 def current_task() -> object:
@@ -99,6 +106,10 @@ def current_task() -> object:
         return sys.modules["asyncio"].current_task()
     except (KeyError, AttributeError, RuntimeError):
         return None
+
+
+def caller() -> object:
+    return current_task() or threading.current_thread()
 
 
 def is_cancellation(error: BaseException) -> bool:

@@ -1,19 +1,14 @@
 """The locks of the blocking client."""
 import functools
 import inspect
-import threading
 from collections.abc import Callable
 from typing import ParamSpec
 
 from ._arguments import Duration
-from ._io import Result, current_task, run
+from ._io import Result, caller, run
 from ._lock_turns import LockTurns, is_exiting
 
 _Parameters = ParamSpec("_Parameters")
-
-
-def _caller() -> object:
-    return current_task() or threading.current_thread()
 
 
 class Lock(LockTurns):
@@ -21,7 +16,7 @@ class Lock(LockTurns):
 
     def acquire(self) -> bool:
         """Returns True, or raises ConflictError after `wait`. A holder that has seen its loss needs no release() first."""
-        run(self._acquire(self._new_claim(_caller())))
+        run(self._acquire(self._new_claim(caller())))
         return True
 
     def release(self) -> None:
@@ -30,11 +25,11 @@ class Lock(LockTurns):
 
     def is_valid(self) -> bool:
         """Reads the clock and never waits. It becomes false before the lock can expire, until the next acquire()."""
-        return self._is_valid(_caller())
+        return self._is_valid(caller())
 
     def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Sleeps until the lock is no longer valid, and returns True. Returns False after the timeout."""
-        return run(self._wait_lost(timeout, _caller()))
+        return run(self._wait_lost(timeout, caller()))
 
     def __enter__(self) -> "Lock":
         run(self._acquire(self._new_claim()))

@@ -74,19 +74,16 @@ class LockTurns:
 
     async def _end(self, claim: Claim, exits: bool = True) -> None:
         """Only the first call for a claim has an effect."""
-        async def release() -> None:
-            try:
-                await claim.tenure.end(exits)
-            finally:
-                self._leave_queue(claim)
-
         try:
             claim.endings.pop()
         except IndexError:
             return
         if self._held is claim:
             self._held = None
-        await self._io.finish(release())
+        try:
+            await claim.tenure.end(exits)
+        finally:
+            self._leave_queue(claim)
 
     def _leave_queue(self, claim: Claim) -> None:
         if claim in (queue := self._queues.get(os.getpid(), [])):

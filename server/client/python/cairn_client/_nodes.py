@@ -11,7 +11,7 @@ from urllib.parse import SplitResult
 from ._arguments import Duration, Name, bytes_of, duration_text, seconds_of, with_query
 from ._clock import monotonic, stopwatch
 from ._errors import CairnError, UnavailableError, error_of, is_missing
-from ._io import BAD_EXCHANGE, Cancelled, Exchange, Io, NetworkFailure, Reply, Work, is_cancellation
+from ._io import BAD_EXCHANGE, Cancelled, Exchange, Io, NetworkFailure, Pool, Reply, Work, is_cancellation
 from ._settings import Settings, authorization
 from ._values import Json, decode_name, parse_json
 
@@ -19,6 +19,8 @@ Attempt = Callable[[SplitResult, float, Cancelled], Work[Any]]
 _RETRY_SECONDS_MAX = 540  # nodes remember an idempotency key for 10 minutes
 _TIMER_SLACK_SECONDS = 0.02
 _SUSPECT_SECONDS = 0.5
+_CLOSING_SECONDS = 1.5  # for a waiter to give up, and to release what it got
+GIVE_UP = -1.0  # as `wait_end`
 
 
 def new_key() -> dict[str, str]:
@@ -33,9 +35,16 @@ class Nodes:
         self.is_closed, self.rotates_token = False, callable(settings.token)
         self._settings, self._token, self._timeout_seconds = settings, settings.token, timeout_seconds
         self._is_signed_in = False
+        self.acquiring: dict[object, tuple[int, object]] = {}  # the process and the caller of each acquisition of a lock
 
     def __str__(self) -> str:
         return f"{','.join(url.geturl() for url in self.urls)} store={self.store!r}"
+
+    async def close(self, caller: object) -> None:
+        """Lets waiters give up, because the program may end next. A signal handler can't wait for its own thread."""
+        self.is_closed = True
+        await self.io.pause(_CLOSING_SECONDS, lambda: all(pid != os.getpid() or owner is caller
+                                                          for pid, owner in self.acquiring.copy().values()))
 
     async def _sign_in(self, url: SplitResult, exchange: Exchange) -> None:
         try:
@@ -142,10 +151,11 @@ class Nodes:
 
     async def call(self, method: str, path: str, timeout: Duration | None, body: Json | bytes | None = None,
                    headers: Mapping[str, str] | None = None, *, cancelled: Cancelled | None = None, raw: bool = False,
-                   name: Name | None = None, wait_end: float | None = None, is_read: bool = False) -> Any:
+                   name: Name | None = None, wait_end: float | None = None, is_read: bool = False,
+                   pool: Pool = "calls") -> Any:
         """Returns the response's JSON, which must be about `name`. With `raw`, other responses are bytes or None.
 
-        A create waits for its name until `wait_end`, on the clock of monotonic().
+        A create waits for its name until `wait_end`, on the clock of monotonic(). GIVE_UP ends the waits of its key.
         `is_read` marks a POST that writes nothing.
         """
         fields, seconds = dict(headers or {}), self.call_seconds(timeout)
@@ -172,7 +182,7 @@ class Nodes:
                 # A node that is a second late is frozen. After the wait, it may be merely slow, and gets more time.
                 wait_seconds = wait_end - monotonic()
                 response_deadline = min(end, wait_end + 1 if wait_seconds > 0 else monotonic() + min(seconds * 2 / 3, 5))
-                wait_text = duration_text(max(wait_seconds, 0.001))
+                wait_text = "0s" if wait_end == GIVE_UP else duration_text(max(wait_seconds, 0.001))
             left = min(response_deadline - monotonic(), 60)
             node_timeout = duration_text(max(left - 0.25, left / 2, 0.001))  # leaves time for the response
             target = with_query(path, wait=wait_text, timeout=node_timeout) if is_api and not has_own_timeout else path
@@ -183,8 +193,13 @@ class Nodes:
             except BAD_EXCHANGE as failure:
                 raise exchange.error_of(url, failure) from None
 
-        return await self.retry(attempt, seconds, is_cancelled,
-                                "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
+        try:
+            async with self.io.slot(None if has_own_timeout or wait_end not in (None, GIVE_UP) else pool, end):
+                return await self.retry(attempt, max(end - monotonic(), 0.001), is_cancelled,
+                                        "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
+        except UnavailableError as error:
+            error.outcome = None if is_read else error.outcome
+            raise
 
     def _result_of(self, reply: Reply, url: SplitResult, raw: bool, name: Name | None) -> Any:
         if reply.status >= 300 and reply.status != 304:

@@ -1,4 +1,6 @@
 """The streams of the blocking client."""
+import os
+import threading
 from collections.abc import Callable, Iterator
 
 from ._arguments import check_callback
@@ -8,26 +10,25 @@ from ._values import Change
 
 
 class Stream(Iterator[Change]):
-    """The iterator of watch() and events(). One thread reads it, and any thread may close it."""
+    """The iterator of watch() and events(). Threads that share it get each change once, and any thread may close it."""
 
     def __init__(self, reader: StreamReader, on_synced: Callable[[], object] | None) -> None:
         check_callback("on_synced", on_synced)
         self._reader, self._on_synced = reader, on_synced
+        self._mutexes: dict[int, threading.Lock] = {}  # by process, because a fork can strand one
         run(reader.receive())
 
     def _take(self) -> Change | None:
-        while self._reader.pending and not self._reader.is_closed():
-            if (change := self._reader.pending.popleft()).type != "synced":
+        with self._mutexes.setdefault(os.getpid(), threading.Lock()):
+            run(self._reader.fill())
+            return None if self._reader.is_closed() else self._reader.pending.popleft()
+
+    def __next__(self) -> Change:
+        while change := self._take():
+            if change.type != "synced":
                 return change
             if self._on_synced:
                 self._on_synced()
-        return None
-
-    def __next__(self) -> Change:
-        while not self._reader.is_closed():
-            if change := self._take():
-                return change
-            run(self._reader.fill())
         self.close()
         raise StopIteration
 

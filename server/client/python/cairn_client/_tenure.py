@@ -1,5 +1,6 @@
 """Takes, renews and releases a lock on the nodes, with the same rules and defaults as `cairn lock` and `cairn elect`."""
 import contextlib
+import functools
 import math
 import os
 import socket
@@ -8,8 +9,8 @@ from collections.abc import Callable
 from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of, with_query
 from ._clock import monotonic, stopwatch
 from ._errors import CairnError, ConflictError, LockLostError, UnavailableError, log
-from ._io import Cancelled
-from ._nodes import Nodes, new_key
+from ._io import Cancelled, caller
+from ._nodes import GIVE_UP, Nodes, new_key
 from ._values import value_of
 
 _CLEANUP_SECONDS = 0.5  # keeps Ctrl-C prompt
@@ -28,6 +29,7 @@ class Tenure:
                  timeout: Duration | None) -> None:
         self.name, self.raw_name, self.index = name, bytes_of("name", name), 0
         self._nodes, self._path, self._seconds = nodes, name_path("values", name), nodes.call_seconds(timeout)
+        self._call = functools.partial(nodes.call, pool="locks")
         self._ttl_seconds = seconds_of("ttl", ttl, 1)  # a shorter one would be lost with each change of the leader
         holder = f"{socket.gethostname()} pid {os.getpid()}" if holder is None else holder
         self._holder = bytes_of("holder", holder)
@@ -48,6 +50,7 @@ class Tenure:
 
     async def begin(self, deadline: float) -> None:
         try:
+            self._nodes.acquiring[self] = os.getpid(), caller()
             await self._acquire(deadline)
             self._held.add(self)
             waited = stopwatch()
@@ -55,8 +58,10 @@ class Tenure:
         except BaseException as error:
             # Ctrl-C and an exit end the program. A cancelled task doesn't.
             is_cancelled = not isinstance(error, (Exception, KeyboardInterrupt, SystemExit))
-            await self._nodes.io.finish(self._release(_CLEANUP_SECONDS, retries_later=is_cancelled))
+            await self._nodes.io.finish(lambda: self._release(_CLEANUP_SECONDS, retries_later=is_cancelled))
             raise
+        finally:
+            self._nodes.acquiring.pop(self, None)
 
     async def wait_lost(self, seconds: float) -> bool:
         await self._nodes.io.pause(seconds, lambda: not self.is_valid())
@@ -69,7 +74,8 @@ class Tenure:
         seconds = min(self._seconds, self._ttl_seconds) if was_valid and not is_exiting else _CLEANUP_SECONDS
         if self._pid != os.getpid() or self._is_deleted_by_client:
             return
-        if not (await self._release(seconds, retries_later=was_valid and is_exiting) and was_valid) and not is_exiting:
+        was_held = await self._nodes.io.finish(lambda: self._release(seconds, retries_later=was_valid and is_exiting))
+        if not (was_held and was_valid) and not is_exiting:
             raise LockLostError(f"The lock {self.name!r} was lost. {self._failure or ''}".strip(), code="LOCK_LOST")
 
     async def on_deletion(self, deleted_index: int | None, index: int = 0) -> None:
@@ -123,8 +129,8 @@ class Tenure:
     async def _create(self, seconds: float, wait_end: float, cancelled: Cancelled) -> None:
         was_undecided, self._is_undecided = self._is_undecided, True
         try:
-            written = await self._nodes.call("PUT", self._path, seconds, self._body, self._key, cancelled=cancelled,
-                                             name=self.name, wait_end=wait_end if self._uses_queue else None)
+            written = await self._call("PUT", self._path, seconds, self._body, self._key, cancelled=cancelled,
+                                       name=self.name, wait_end=wait_end if self._uses_queue else None)
             self.index = written["index"]
         except CairnError as error:
             is_refused = error.status == 412 or error.code == "QUOTA_EXCEEDED"
@@ -134,14 +140,14 @@ class Tenure:
     async def _check_holder(self, seconds: float, at: str | None = None) -> int:
         """Returns the value's index. A recreated cluster may have given the same index to another holder."""
         path = with_query(self._path, at=at)
-        found = value_of(await self._nodes.call("GET", path, seconds, cancelled=lambda: False, name=self.name))
+        found = value_of(await self._call("GET", path, seconds, cancelled=lambda: False, name=self.name))
         if found.data != self._holder:
             raise ConflictError("It has another holder.", 412, "CONFLICT")
         return found.index
 
     async def _renew(self, seconds: float) -> Callable[[], float]:
         age = stopwatch(counts_jumps=False)
-        await self._nodes.call("PATCH", self._path, seconds, {"ttl": self._body["ttl"]}, if_match(self.index))
+        await self._call("PATCH", self._path, seconds, {"ttl": self._body["ttl"]}, if_match(self.index))
         await self._check_holder(seconds)
         return age
 
@@ -167,11 +173,12 @@ class Tenure:
         self._held.discard(self)
         try:
             if self._is_undecided and not self.index:
-                await self._create(seconds, 0, lambda: False)  # repeating the request reveals its result
+                # A proxy may keep the request waiting after a disconnect. The response also reveals whether it has won.
+                await self._create(seconds, GIVE_UP, lambda: False)
             if self.index:
                 await self._check_holder(seconds)
-                await self._nodes.call("DELETE", self._path, seconds, None, new_key() | if_match(self.index),
-                                       cancelled=lambda: False)
+                await self._call("DELETE", self._path, seconds, None, new_key() | if_match(self.index),
+                                 cancelled=lambda: False)
         except CairnError as error:
             if _is_lost(error):
                 return False
