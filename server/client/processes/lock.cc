@@ -182,8 +182,8 @@ void give_up(const LockOptions& options, PutValue create, const Endpoints& used)
 }
 
 // Returns the lock, or else the last response. It also ends with the stop token of `endpoints`.
-// `create` keeps the key that may have made the lock.
-std::variant<HeldLock, Asked> campaign(const LockOptions& options, PutValue& create,
+// `create` keeps the key that may have made the lock, and `may_hold` says whether it can have.
+std::variant<HeldLock, Asked> campaign(const LockOptions& options, PutValue& create, bool& may_hold,
                                        std::int64_t give_up_at_ns, Endpoints& endpoints) {
     const bool waits = options.is_election || options.wait.count() != 0;
     bool was_full = false;
@@ -191,6 +191,7 @@ std::variant<HeldLock, Asked> campaign(const LockOptions& options, PutValue& cre
         create.idempotency_key = candidacy.idempotency_key;
         Asked asked = waits ? create_in_turn(create, give_up_at_ns, endpoints)
                             : call(endpoints, create).asked;
+        may_hold = may_hold || asked.verdict.unknown || asked.verdict.exit_status == exit_done;
         if (endpoints.stop().stop_requested()) {
             return asked;
         }
@@ -228,10 +229,13 @@ std::optional<HeldLock> acquire(const LockOptions& options, std::int64_t give_up
     PutValue create{.name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
     const Interruption interruption;
     Endpoints endpoints = session.endpoints.copy(session.endpoints.timeout(), interruption.token());
-    const auto result = campaign(options, create, give_up_at_ns, endpoints);
+    bool may_hold = false;
+    const auto result = campaign(options, create, may_hold, give_up_at_ns, endpoints);
     session.endpoints = endpoints.copy(endpoints.timeout(), {});  // it stays with that node
     if (interruption.token().stop_requested()) {
-        give_up(options, create, endpoints);
+        if (may_hold) {
+            give_up(options, create, endpoints);
+        }
         return std::nullopt;
     }
     if (const Asked* const asked = std::get_if<Asked>(&result)) {

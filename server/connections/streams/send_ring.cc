@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <csignal>
 #include <system_error>
 #include <utility>
 
@@ -22,6 +23,7 @@ namespace {
 
 // A filter can kill for a system call instead of refusing it, as systemd's does by default.
 bool survives_in_child() {
+    std::signal(SIGCHLD, SIG_DFL);  // if the parent ignored it, the exit status would be lost
     const pid_t child = ::fork();
     if (child == 0) {
         ::prctl(PR_SET_DUMPABLE, 0);  // its death is no crash, so it leaves no core file

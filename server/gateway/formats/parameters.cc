@@ -90,7 +90,7 @@ ParameterFault parse_milliseconds(const QueryParameter& parameter, int& out) {
 }
 
 ParameterFault parse_wait(const QueryParameter& parameter, Parameters& out) {
-    out.gives_up = parameter.value == "0s";
+    out.gives_up = parameter.value == "0s" || parameter.value == "0ms";
     if (out.gives_up) {
         out.wait_ms = 1;
         return std::nullopt;

@@ -22,13 +22,13 @@ namespace cairn::server {
 
 class SavedPositions {
  public:
-    // A client needs a few seconds to notice that its node has failed.
-    static constexpr std::int64_t retention_ns = 10 * ns_per_s;
     static constexpr std::size_t positions_max = 16'384;
+
+    explicit SavedPositions(std::int64_t retention_ns) : retention_ns_(retention_ns) {}
 
     void save(const fsm::Idempotency& request, std::int64_t arrived_ns, std::int64_t now_ns) {
         positions_.get<by_hash>().erase(hash_of(request));
-        positions_.push_back({hash_of(request), arrived_ns, now_ns + retention_ns});
+        positions_.push_back({hash_of(request), arrived_ns, now_ns + retention_ns_});
         if (positions_.size() > positions_max) {
             positions_.pop_front();
         }
@@ -68,6 +68,7 @@ class SavedPositions {
         return fsm::siphash({0, request.fingerprint}, request.key);
     }
 
+    const std::int64_t retention_ns_;
     boost::multi_index_container<
         Position, boost::multi_index::indexed_by<
                       boost::multi_index::sequenced<>,

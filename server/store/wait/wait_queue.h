@@ -38,6 +38,10 @@ class WaitQueue {
     static constexpr std::size_t waiters_max = 65'536;
     // The next waiter tries if the write of a granted one hasn't been applied after this time.
     static constexpr std::int64_t grant_ns = 1000 * ns_per_ms;
+    // A client needs a few seconds to notice that its node has failed.
+    static constexpr std::int64_t position_retention_ns = 10 * ns_per_s;
+    // No request lives longer: it has the longest wait, and then the longest timeout.
+    static constexpr std::int64_t give_up_retention_ns = 120 * ns_per_s;
     static constexpr int counts_max = 1000;  // in one CountReply
 
     // What a node has yet to be sent.
@@ -147,9 +151,9 @@ class WaitQueue {
     std::set<std::string, std::less<>> changed_;            // the names to advance
     std::vector<Id> new_waiters_;                           // their keys have to be looked up
     std::map<fsm::TokenId, std::size_t> counts_by_sender_;  // none is 0
-    SavedPositions saved_positions_;
-    // A proxy can deliver a request after the one that gives it up.
-    SavedPositions given_up_keys_;
+    SavedPositions saved_positions_{position_retention_ns};
+    // A slow proxy or a frozen node can deliver a request after the one that gives it up.
+    SavedPositions given_up_keys_{give_up_retention_ns};
     std::map<raft::NodeId, std::int64_t> heard_ns_;
     std::map<raft::NodeId, Outbox> outboxes_;
     std::uint64_t last_sequence_ = 0;

@@ -122,9 +122,10 @@ TEST_CASE("wait queue: giving up refuses an attempt that is still on its way") {
     rig.release();
     CHECK(fsm::is_name_taken(rig.apply(late)));
 
+    rig.serve(100 * ns_per_s);  // its node was frozen
     rig.enqueue(3, "key");
     CHECK(rig.serve(0, Reply::TIMED_OUT) == Ids{3});
-    rig.serve(SavedPositions::retention_ns);
+    rig.serve(WaitQueue::give_up_retention_ns);
     CHECK(rig.queue.size() == 0);
     CHECK(rig.queue.next_turn_ns() == next_turn::never);
 }
