@@ -52,6 +52,17 @@ def test_nginx_below_a_path_changes_no_name(make_cluster):
         check_names(node, urllib.parse.urlsplit(origin).port, "/cairn")
 
 
+def test_nginx_below_a_path_keeps_the_access_rules_of_its_site(make_cluster):
+    needs("nginx")
+    node = make_cluster(1).nodes[0]
+    base = f"http://127.0.0.1:{node.http_port}"
+    for site, status in (("auth_request /sso; location = /sso { internal; return 401; }", 401),
+                         ("location /cairn/v1/values/ { deny all; }", 403)):
+        with path_proxy.serving({"/cairn/": base}, site) as origin:
+            found = responses(urllib.parse.urlsplit(origin).port, "/cairn")
+        assert {found[method, "logo.png"] for method in ("PUT", "GET", "DELETE")} == {(status, None)}, site
+
+
 def test_nginx_changes_no_name_when_it_retries(make_cluster, directory):
     node = make_cluster(1).nodes[0]
     down = types.SimpleNamespace(host="127.0.0.1", http_port=harness.free_port())

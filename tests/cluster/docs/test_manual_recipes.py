@@ -18,6 +18,7 @@ PLAIN_VARIABLES = {"BASE", "ENDPOINTS", "SERVERS", "CLUSTER_NAME", "IMAGE", "hos
 IGNORED = (
     "SC1091", "SC2034", "SC2154",  # pages share variables
     "SC2016", "SC2029", "SC2087",  # the examples choose which shell expands a variable
+    "SC2003",  # bash's arithmetic would run commands in a stored value, and expr doesn't
     "SC2015", "SC2155", "SC2164",  # a reader at a prompt sees each failure
 )
 INNER_SCRIPT = re.compile(r"(?ms)(?:sh -c|--exec) '([^']*)'|<<'EOF'\n(#!/bin/sh\n.*?)^EOF$")
@@ -81,6 +82,16 @@ def test_recipes_take_any_name(make_cluster, directory):
     shell.run(f"cairn set services/web/{quoted} address")
     with shell.started(recipe("guides/service-discovery.md#Command line", number=1)) as watch:
         assert watch.stdout.readline() == f"services/web/{AWKWARD_NAME} is at address\n"
+
+
+def test_the_lock_recipes_keep_all_digits_of_a_counter(make_cluster, directory):
+    needs("curl", "jq")
+    shell = SecureShell(make_cluster, directory)
+    recipes = [block.text for block in manual.blocks("guides/distributed-lock.md") if "expr " in block.text]
+    shell.run("cairn set counter 9007199254740993")
+    for text in recipes:
+        shell.run(text)
+    assert shell.run("cairn get counter").strip() == "9007199254740995"
 
 
 def test_the_loop_for_a_large_change_copies_every_name(make_cluster, directory):
