@@ -108,6 +108,30 @@ scenario("client locks: an abort leaves the queue, and releases a lock that was 
   assert.deepEqual([sent.at(-1).wait, keys()], ["0s", 1]);
 });
 
+/** A client whose writes of "burst" hang until `resume()`. */
+function congested(base) {
+  const gate = new AbortController();
+  const opened = once(gate.signal, "abort");
+  const respond = () => opened.then(() => Response.json({ name: "burst", index: 1 }));
+  const cairn = connect(base, { fetch: (url, init) => (url.includes("/burst") ? respond() : fetch(url, init)) });
+  const burst = Promise.all(Array.from({ length: 100 }, () => cairn.set("burst", "1", { timeout: "5m" })));
+  return { cairn, resume: () => (gate.abort(), burst) };
+}
+
+scenario("client locks: no request of a lock waits behind plain calls", async () => {
+  const { base, admin } = await clusterWithHolder();
+  const { cairn, resume } = congested(base);
+  await cairn.lock("free", nothing, { ttl: "1h" });
+  assert.equal(await admin.get("free"), null);
+  await resume();
+});
+
+scenario("client locks and calls: a waiting write starts only with time for its response", async () => {
+  const { cairn, resume } = congested((await startCluster(1)).base);
+  const late = assert.rejects(cairn.set("late", "1", { timeout: "1s" }), { outcome: "not_applied", message: /behind 100 others/ });
+  await Promise.all([late, sleep(600).then(resume)]);
+});
+
 scenario("client locks: a lock that was won after a wait longer than its TTL is renewed and held", async () => {
   const { base, admin } = await clusterWithHolder();
   const ttl_ms = Math.round(1000 * slowness);

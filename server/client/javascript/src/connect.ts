@@ -114,7 +114,7 @@ export class Client extends BaseClient {
   async lock<T>(name: string, work: Work<T>, given: LockOptions = {}): Promise<T> {
     check("lock()", "the name", name, a_name);
     check("lock()", "the work", work, a_function);
-    return lock({ client: this, nodes: this.nodes, held: this.held }, name, work, checkedOptions("lock()", given, lock_rules));
+    return lock({ nodes: this.nodes, held: this.held }, name, work, checkedOptions("lock()", given, lock_rules));
   }
 
   /** Calls `work` while being the leader, again whenever leadership was lost, until it returns or `signal` aborts. */
@@ -122,7 +122,7 @@ export class Client extends BaseClient {
     check("elect()", "the name", name, a_name);
     check("elect()", "the candidate", candidate, a_string);
     check("elect()", "the work", work, a_function);
-    return elect({ client: this, nodes: this.nodes, held: this.held }, name, candidate, work, checkedOptions("elect()", given, elect_rules));
+    return elect({ nodes: this.nodes, held: this.held }, name, candidate, work, checkedOptions("elect()", given, elect_rules));
   }
 }
 

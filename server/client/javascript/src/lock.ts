@@ -2,20 +2,14 @@
 import { onAbort } from "./abort.js";
 import { a_text, check } from "./arguments.js";
 import { Attempt, pause, stopwatch } from "./attempt.js";
-import { CairnError, hasStatus, maySucceedLater } from "./error.js";
+import { CairnError, hasStatus, isMissingValue, maySucceedLater } from "./error.js";
 import { round_ms, Waiter, type Claim } from "./lock_queue.js";
 import type { CallOptions, Nodes } from "./nodes.js";
-import type { DeleteOptions } from "./options.js";
+import { deleteRequest, getRequest, renewRequest, type Request } from "./requests.js";
+import { objectWith } from "./responses.js";
 import { follow } from "./stream.js";
 import { isTlsFault } from "./unreachable.js";
-import { decodeValue, parseDuration, type Value } from "./values.js";
-
-/** The methods of the client that locks use. */
-interface Client {
-  get(name: string, options: CallOptions): Promise<Value | null>;
-  renew(name: string, ttl: string, index: number, options: CallOptions): Promise<void>;
-  delete(name: string, options: DeleteOptions): Promise<Value | null>;
-}
+import { decodeValue, parseDuration, type Bytes } from "./values.js";
 
 export interface HeldLock {
   name: string;
@@ -29,7 +23,6 @@ export interface HeldLock {
 
 interface ClientParts {
   held: Set<HeldLock>;
-  client: Client;
   nodes: Nodes;
 }
 
@@ -114,14 +107,31 @@ function isLost(error: unknown): boolean {
   return error instanceof CairnError && (error.status === 412 || (error.status === 404 && error.code === "NOT_FOUND"));
 }
 
+/** Reads or deletes the lock, and returns its holder. Null: the value is missing. */
+async function askHolder({ nodes, name }: Campaign, request: Request, options: CallOptions): Promise<Bytes | null> {
+  try {
+    const repeat = request.method === "GET" ? "harmless" : "keyed";
+    const found = await nodes.ask(request, repeat, { ...options, of_lock: true }, objectWith("index", name));
+    return decodeValue(found as Parameters<typeof decodeValue>[0]) ?? "";
+  } catch (error) {
+    if (error instanceof CairnError && isMissingValue(error)) return null;
+    throw error;
+  }
+}
+
+function extend({ nodes, name, ttl }: Campaign, index: number, options: CallOptions): Promise<unknown> {
+  return nodes.ask(renewRequest(name, ttl, index), "harmless", { ...options, of_lock: true });
+}
+
 /** After a late response, little of the ttl may be left, or none. A renewal shows which. Null: the lock can't be used. */
-async function confirm({ client, name, ttl, timeout }: Campaign, { index, age }: Acquired, signal: AbortSignal): Promise<Acquired | null> {
+async function confirm(campaign: Campaign, { index, age }: Acquired, signal: AbortSignal): Promise<Acquired | null> {
+  const { ttl, timeout } = campaign;
   const times = lockTimes(parseDuration(ttl));
   // A renewal can be late too.
   for (let tries = 0; tries < 3 && age() >= (tries === 0 ? times.renew : times.stop); tries += 1) {
     const sent = stopwatch();
     try {
-      await client.renew(name, ttl, index, { signal, timeout });
+      await extend(campaign, index, { signal, timeout });
       age = sent;
     } catch (error) {
       if (isLost(error)) return null;
@@ -165,7 +175,7 @@ async function contend(campaign: Campaign, waiter: Waiter, sending: AbortSignal)
  * response releases the lock in the background.
  */
 async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
-  const { client, name, signal, timeout } = campaign;
+  const { name, signal, timeout } = campaign;
   signal?.throwIfAborted();
   let timer: ReturnType<typeof setTimeout> | undefined;
   let stopListening = () => {};
@@ -182,7 +192,7 @@ async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
     stopListening();
     clearTimeout(timer);
   }
-  const released = acquiring.then(({ index }) => client.delete(name, { index, signal: sending.signal, timeout }));
+  const released = acquiring.then(({ index }) => askHolder(campaign, deleteRequest(name, index), { signal: sending.signal, timeout }));
   sending.within(background_cleanup_ms, released).catch(() => {});
   throw signal?.reason;
 }
@@ -195,12 +205,13 @@ interface Outcome<T> {
   may_have_resigned?: boolean;
 }
 
-async function release({ client, name, holder, timeout }: Campaign, index: number): Promise<"released" | "missing" | "taken" | "failed"> {
+async function release(campaign: Campaign, index: number): Promise<"released" | "missing" | "taken" | "failed"> {
+  const { name, holder, timeout } = campaign;
   try {
     // A cluster that was set up anew can give the same index to somebody else.
-    const found = await client.get(name, { timeout });
-    if (found && found.value !== holder) return "taken";
-    return found && (await client.delete(name, { index, timeout })) ? "released" : "missing";
+    const found = await askHolder(campaign, getRequest(name), { timeout });
+    if (found !== holder) return found === null ? "missing" : "taken";
+    return (await askHolder(campaign, deleteRequest(name, index), { timeout })) === null ? "missing" : "released";
   } catch (error) {
     if (hasStatus(error, 412) && !error.currentIndex) return "missing";
     return isLost(error) ? "taken" : "failed";
@@ -213,7 +224,7 @@ function lossOf(name: string, cause: unknown): CairnError {
 
 /** Calls `work` and renews the lock until it has ended. */
 async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<T>): Promise<Outcome<T>> {
-  const { client, name, holder, ttl, signal } = campaign;
+  const { name, holder, ttl, signal } = campaign;
   const times = lockTimes(parseDuration(ttl));
   const ended = new AbortController();
   const held = new AbortController();
@@ -235,10 +246,10 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
     const sent = since_attempt;
     try {
       const options = { signal: ended.signal, timeout: `${times.renew}ms` };
-      await client.renew(name, ttl, index, options);
+      await extend(campaign, index, options);
       since_success = sent;
       // A cluster that was set up anew can give the same index to somebody else.
-      if ((await client.get(name, options))?.value !== holder) await loseUnlessDeleting();
+      if ((await askHolder(campaign, getRequest(name), options)) !== holder) await loseUnlessDeleting();
     } catch (error) {
       if (isLost(error)) await loseUnlessDeleting(error);
     }

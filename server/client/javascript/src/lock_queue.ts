@@ -62,7 +62,8 @@ export class Waiter {
     // Once the lock is known to be taken, retries must not overrun the wait by a whole timeout.
     const limit_ms = Math.min(Math.min(left_ms, round_ms) + call_ms, this.was_refused ? left_ms + 3.5 * this.grace_ms : Infinity);
     const options = { signal, timeout: this.is_plain ? timeout : `${Math.ceil(limit_ms)}ms`, sender: this.attempt, waits: !this.is_plain };
-    const created = await nodes.ask(setRequest(name, holder, { create: true, ttl }), "keyed", options, objectWith("index", name));
+    const request = setRequest(name, holder, { create: true, ttl });
+    const created = await nodes.ask(request, "keyed", { ...options, of_lock: true }, objectWith("index", name));
     return (created as { index: number }).index;
   }
 

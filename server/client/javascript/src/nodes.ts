@@ -41,6 +41,8 @@ interface AskOptions extends CallOptions {
   sender?: Sender;
   /** The sender lets the request wait on the node. */
   waits?: boolean;
+  /** The request takes, renews or releases a lock. */
+  of_lock?: boolean;
 }
 
 interface Call {
@@ -175,7 +177,7 @@ export class Nodes {
   private left = new AbortController();
   private readonly timeout_ms: number;
   private readonly call_slots = new Slots();
-  private readonly renewal_slots = new Slots();
+  private readonly lock_slots = new Slots();
   readonly token: TokenSource;
   readonly barrier = new Barrier();
 
@@ -248,25 +250,22 @@ export class Nodes {
 
   /** The JSON of a successful response; otherwise throws a CairnError, or the reason of the signal. */
   async ask(request: Request, repeat: Repeat, options: AskOptions = {}, read: Reader = readJson): Promise<unknown> {
-    const { signal, timeout, sender, waits } = options;
+    const { signal, timeout, sender, waits, of_lock } = options;
     const timeout_ms = this.callTime(timeout);
     const give_up_at = performance.now() + timeout_ms;
     const recordAttempt = this.barrier.recorder();
     if (this.barrier.pending.size > 0) await this.barrier.wait(timeout_ms / 2, signal);
-    const slots = waits ? undefined : this.slotsFor(request);
-    const turn = slots?.take(give_up_at - performance.now(), signal, repeat === "harmless" ? undefined : "not_applied");
+    // A long poll blocks no call, and a burst of calls delays no lock.
+    const slots = waits || /[?&]wait=/.test(request.path) ? undefined : of_lock ? this.lock_slots : this.call_slots;
+    // A write that starts without time for its response would end as "unknown", although nothing was changed.
+    const start_by = give_up_at - (repeat === "harmless" ? 0 : Math.min(1000, timeout_ms / 2));
+    const turn = slots?.take(start_by, signal, repeat === "harmless" ? undefined : "not_applied");
     if (turn) await turn;
     try {
       return await this.retry(request, repeat, read, { signal, sender, timeout_ms, give_up_at, recordAttempt });
     } finally {
       slots?.release();
     }
-  }
-
-  /** A long poll blocks no call, and a burst of calls delays no renewal of a lock. */
-  private slotsFor({ method, path, headers }: Request): Slots | undefined {
-    if (/[?&]wait=/.test(path)) return undefined;
-    return method === "PATCH" && headers?.["If-Match"] ? this.renewal_slots : this.call_slots;
   }
 
   private async retry(request: Request, repeat: Repeat, read: Reader, call: Call): Promise<unknown> {
