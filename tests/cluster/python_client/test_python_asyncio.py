@@ -17,6 +17,7 @@ import cluster as harness
 import metrics
 import stores
 from python_programs import SOURCE, cairn_client, eventually, needs_module, newest_python, output_of, program, raises, urls
+from waiters import Queue
 
 
 def in_loop(test):
@@ -274,6 +275,107 @@ def test_a_later_loop_resumes_a_stream_and_learns_that_a_folder_has_stopped(clus
         folder, events = asyncio.run(load())
         asyncio.run(main())""")
     assert lines == ["{} False CLOSED 1"] and log.count("Stopped following") == 1, (lines, log)
+
+
+def test_a_folder_goes_on_with_its_paused_loop(cluster, name):
+    async def error_code():
+        return folder.error and folder.error.code
+
+    async def write():
+        async with cairn:
+            for value in "123":
+                await folder.wait_for((await cairn.set(f"{name}/a", value)).index)
+            assert folder.is_current() and folder.error is None
+
+    needs_module("aiohttp")
+    cairn = connect(cluster.nodes)
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        folder = loop.run_until_complete(cairn.follow(f"{name}/"))
+        assert asyncio.run(error_code()) == "CLOSED"
+        loop.run_until_complete(write())
+
+
+def test_tasks_of_a_later_loop_share_iterators(cluster, name):
+    async def share():
+        await events
+        reads = asyncio.gather(anext(events), anext(events))
+        for value in "12":
+            await cairn.set(name, value)
+        assert sorted(each.value for each in await reads) == ["1", "2"]
+
+    needs_module("aiohttp")
+    events = (cairn := connect(cluster.nodes)).events(name)
+    for _ in range(2):
+        asyncio.run(share())
+    asyncio.run(cairn.close())
+
+
+def congested(cairn):
+    """Fills the pool of plain calls. Returns the event that lets these calls go on, and their future."""
+    async def send(url, method, target, *rest):
+        if "/burst" in target:
+            await gate.wait()
+        return await real_send(url, method, target, *rest)
+
+    gate, real_send, cairn._io.send = asyncio.Event(), cairn._io.send, send
+    return gate, asyncio.gather(*(cairn.get("burst", timeout=300) for _ in range(100)))
+
+
+@in_loop
+async def test_a_full_pool_times_out_calls_and_delays_no_lock(cluster, name):
+    async with connect(cluster.nodes) as cairn, asyncio.timeout(5 * harness.slowness):
+        gate, burst = congested(cairn)
+        await asyncio.sleep(0)
+        async with cairn.lock(name, ttl="1h"):
+            with raises(cairn_client.UnavailableError):
+                await cairn.get(name, timeout=0.01)
+        asyncio.get_running_loop().call_later(0.6, gate.set)  # a write would have too little time left
+        with raises(cairn_client.UnavailableError) as caught:
+            await cairn.set(name, "1", timeout=1)
+        await burst
+        assert caught.exception.outcome == "not_applied" and await cairn.get(name) is None
+
+
+def test_a_later_loop_gets_the_slots_of_abandoned_calls(cluster, name):
+    needs_module("aiohttp")
+    with program(cluster.nodes, f"""
+            import asyncio
+            cairn = cairn_client.connect_async(token=lambda: "" if loop.is_closed() else asyncio.sleep(300))
+            loop = asyncio.new_event_loop()
+            calls = [loop.create_task(cairn.get("{name}")) for _ in range(100)]
+            loop.run_until_complete(asyncio.sleep(0))
+            loop.close()
+            print(asyncio.run(cairn.get("{name}")))
+            os._exit(0)""") as process:
+        assert output_of(process) == ["None"]
+
+
+@in_loop
+async def test_closing_releases_hundreds_of_locks_and_waiters(cluster, name):
+    async def hold(lock_name):
+        async with cairn.lock(lock_name, ttl="1h", wait=None):
+            held.append(lock_name)
+            await asyncio.Event().wait()
+
+    async def slow_send(url, method, target, *rest):
+        async with one_at_a_time:  # the releases need more than their half second on any machine
+            await asyncio.sleep(0.002)
+        reply = await real_send(url, method, target, *rest)
+        give_ups.extend([target] * ("wait=0s" in target))
+        return reply
+
+    held, give_ups, one_at_a_time, queue = [], [], asyncio.Lock(), Queue(cluster.leader().client(), name)
+    async with connect(cluster.nodes) as cairn:
+        holders = [asyncio.create_task(hold(f"{name}/{number}")) for number in range(250)]
+        waiters = [asyncio.create_task(hold(name)) for _ in range(150)]
+        await until(lambda: len(held) == 250 and queue.count() == 150)
+        real_send, cairn._io.send = cairn._io.send, slow_send
+        for task in holders:
+            task.cancel()
+    assert len(give_ups) >= 150, len(give_ups)
+    await asyncio.gather(*holders, *waiters, return_exceptions=True)
+    async with connect(cluster.nodes) as cairn:
+        assert [each async for each in cairn.names(f"{name}/")] == []
 
 
 @in_loop

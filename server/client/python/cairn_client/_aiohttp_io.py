@@ -7,7 +7,7 @@ import math
 import ssl
 import sys
 import weakref
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from typing import Any, cast
 from urllib.parse import SplitResult
@@ -17,7 +17,7 @@ import yarl
 
 from ._clock import monotonic, stopwatch
 from ._connection import Tls
-from ._errors import UnavailableError, error_of, log
+from ._errors import error_of, log
 from ._io import INVALID_RESPONSE, Cancelled, Exchange, NetworkFailure, Pool, Reply, Result, Work, current_task
 
 if sys.version_info >= (3, 11):
@@ -29,7 +29,8 @@ _POLL_SECONDS = 0.1
 _CONNECT_SECONDS_MAX = 4.99  # aiohttp rounds a longer limit up to a whole second
 _TLS_CHECK_SECONDS = 1
 _RESUME_SECONDS = 1
-_CALLS_MAX = 100  # in progress, for each pool
+# The calls in progress. Cleanups have short timeouts, which they would all miss if many ran at once.
+_CALLS_MAX: dict[Pool, int] = {"calls": 100, "locks": 100, "cleanups": 20}
 _LINGER_SECONDS = 0.5  # how long a cancelled task still waits for its cleanup
 _RESTARTS_MAX = 10
 _BACKLOG_BYTES = 32 << 10  # after a read of this size, the kernel probably has more
@@ -76,7 +77,7 @@ async def _pieces(body: bytes) -> AsyncIterator[bytes]:
 def _new_session() -> aiohttp.ClientSession:
     trace: Any = aiohttp.TraceConfig()
     trace.on_request_headers_sent.append(_on_request_sent)
-    # Each stream and each waiter for a lock keeps a connection, so only slot() limits the calls.
+    # Each stream and each waiter for a lock keeps a connection, so only slots() limits the calls.
     return aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0, use_dns_cache=False), trace_configs=[trace],
                                  cookie_jar=aiohttp.DummyCookieJar(), auto_decompress=False, response_class=_Response,
                                  skip_auto_headers=("Accept-Encoding", "Content-Type"))
@@ -215,6 +216,42 @@ class _Signal(asyncio.Event):
                 await self.wait()
 
 
+class Slots:
+    """Unlike asyncio's semaphore and lock, it isn't bound to a loop, and taking a free slot needs no await."""
+
+    def __init__(self, count: int) -> None:
+        self._free = count
+        self._queue: deque[asyncio.Future[None]] = deque()
+
+    def try_take(self) -> bool:
+        if not self._free:
+            return False
+        self._free -= 1
+        return True
+
+    async def take(self, deadline: float = math.inf) -> bool:
+        self._queue.append(turn := asyncio.get_running_loop().create_future())
+        is_taken = False
+        try:
+            with contextlib.suppress(asyncio.TimeoutError):
+                async with _within(deadline):
+                    await turn
+                is_taken = monotonic() < deadline  # a busy loop runs its timers late
+        finally:
+            if turn.cancelled():
+                with contextlib.suppress(ValueError):
+                    self._queue.remove(turn)
+            elif turn.done() and not is_taken:
+                self.release()
+        return is_taken
+
+    def release(self) -> None:
+        while self._queue:
+            if not (turn := self._queue.popleft()).done() and not turn.get_loop().is_closed():
+                return turn.set_result(None)
+        self._free += 1
+
+
 class Reading:
     """The reads of one stream, which a program may cancel and repeat, as with wait_for(anext(stream), 1).
 
@@ -232,6 +269,8 @@ class Reading:
         if self._timer:
             self._timer.cancel()
             self._timer = None
+        if self._task and self._task.get_loop().is_closed():
+            self._task = None
         try:
             if not in_task and self._task is None:
                 return await read()
@@ -245,7 +284,7 @@ class Reading:
 
     def stop(self) -> None:
         task, self._task = self._task, None
-        if task:
+        if task and not task.get_loop().is_closed():
             task.cancel()
             # Nobody is left to hear of its failure, and the next read would meet that again.
             task.add_done_callback(lambda ended: ended.cancelled() or ended.exception())
@@ -263,7 +302,8 @@ class AiohttpIo:
         self._session: aiohttp.ClientSession | None = None
         self._sessions: list[aiohttp.ClientSession] = []  # also the distrusted ones, whose streams go on
         self._closer: AsyncGenerator[None, None] | None = None
-        self._pools: dict[Pool, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(_CALLS_MAX))
+        self._late: tuple[aiohttp.ClientSession, list[Exchange]] | None = None  # for releases after close(), with its users
+        self._pools: dict[Pool, Slots] = {}
         self._tasks: dict[asyncio.Task[Any], bool] = {}  # with whether each must finish
         self._streams: weakref.WeakSet[_Lines] = weakref.WeakSet()
 
@@ -292,7 +332,7 @@ class AiohttpIo:
             if self._loop is not None and not self._loop.is_closed():
                 raise RuntimeError("this client belongs to another event loop; call connect_async() in each loop")
             self._loop, self._session, self._sessions, self._closer = loop, None, [], None
-            self._pools.clear()
+            self._pools.clear()  # a loop that was closed with running tasks keeps their slots
 
     async def _open_session(self) -> aiohttp.ClientSession:
         self._enter_loop()
@@ -304,24 +344,10 @@ class AiohttpIo:
             self._sessions.append(self._session)
         return self._session
 
-    @contextlib.asynccontextmanager
-    async def slot(self, pool: Pool, deadline: float) -> AsyncIterator[None]:
-        if pool is None:
-            yield
-            return
+    def slots(self, pool: Pool) -> Slots:
         if not self._is_closed:
             self._enter_loop()
-        semaphore = self._pools[pool]
-        try:
-            async with _within(deadline if semaphore.locked() else math.inf):
-                await semaphore.acquire()
-        except asyncio.TimeoutError:
-            raise UnavailableError(f"The call timed out behind {_CALLS_MAX} others of this client; "
-                                   "make fewer calls at once, or raise `timeout`.", outcome="not_applied") from None
-        try:
-            yield
-        finally:
-            semaphore.release()
+        return self._pools.get(pool) or self._pools.setdefault(pool, Slots(_CALLS_MAX[pool]))
 
     def _options(self, url: SplitResult, exchange: Exchange) -> dict[str, Any]:
         connect_seconds = min(max(exchange.connect_deadline - monotonic(), 0.001), _CONNECT_SECONDS_MAX)
@@ -342,18 +368,21 @@ class AiohttpIo:
         content: bytes | AsyncIterator[bytes] | None = body
         if body and len(body) > _PIECE_BYTES:
             content, headers = _pieces(body), headers | {"Content-Length": str(len(body))}
-        own_session = _new_session() if self._is_closed else None  # a lock is still released after close()
+        late = None
+        if self._is_closed:
+            late = self._late = self._late if self._late and self._late[1] else (_new_session(), [])
+            late[1].append(exchange)
         try:
             async with _within(exchange.deadline):
-                session = own_session or await self._open_session()
+                session = late[0] if late else await self._open_session()
                 async with session.request(method, address, data=content, headers=headers, **options) as response:
                     data = await response.read()
         except _FAILURES as error:
             self._accepting.discard(url)
             raise _failure_of(error) from None
         finally:
-            if own_session:
-                await own_session.close()
+            if late and late[1].pop() and not late[1]:
+                await late[0].close()
         self._accepting.add(url)
         return Reply(response.status, response.headers.get("Content-Type", ""), data)
 
@@ -374,7 +403,7 @@ class AiohttpIo:
 
     def distrust(self, url: SplitResult) -> None:
         """aiohttp can't drop the connections to one node. The old session's idle ones end after their keep-alive time."""
-        self._session = None
+        self._session = self._late = None
 
     async def pause(self, seconds: float, cancelled: Cancelled) -> None:
         end = monotonic() + seconds
@@ -393,16 +422,15 @@ class AiohttpIo:
     def new_signal(self) -> _Signal:
         return _Signal()
 
-    def new_mutex(self) -> asyncio.Lock:
-        return asyncio.Lock()
+    def new_mutex(self) -> Slots:
+        return Slots(1)
 
     def new_reading(self, disconnect: Callable[[], None]) -> Reading:
         return Reading(lambda work: self.start("cairn-connect", work), disconnect)
 
-    def is_stranded(self, task: "asyncio.Task[Any]") -> bool:
-        """Whether the task was cancelled, or the program has gone on without its loop."""
-        loop = task.get_loop()
-        return task.cancelled() or loop.is_closed() or (not loop.is_running() and current_task() is not None)
+    def is_paused(self, task: "asyncio.Task[Any]") -> bool:
+        """Whether the program runs another loop in place of the task's loop, which may run again."""
+        return not task.get_loop().is_running() and current_task() is not None
 
     def _track(self, task: "asyncio.Task[Result]", must_finish: bool) -> "asyncio.Task[Result]":
         self._tasks[task] = must_finish

@@ -32,28 +32,34 @@ class AsyncStream(AsyncIterator[Change]):
 
     async def __aenter__(self) -> "AsyncStream":
         if not self._reader.has_connected:
-            async with self._mutex:
+            if not self._mutex.try_take():
+                await self._mutex.take()
+            try:
                 if not self._reader.has_connected and not self._reader.ending.is_closed:
                     await self._reading.run(self._reader.receive, in_task=True)
+            finally:
+                self._mutex.release()
         return self
 
     def __await__(self) -> Generator[Any, None, "AsyncStream"]:
         return self.__aenter__().__await__()
 
-    async def _take(self) -> Change | None:
-        reader = self._reader
-        async with self._mutex:
-            while not reader.pending and not reader.is_closed():
-                await self._reading.run(reader.fill, in_task=not reader.is_connected())
-            return None if reader.is_closed() else reader.pending.popleft()
-
     async def __anext__(self) -> Change:
         """After a cancellation, the next read misses nothing. If none follows within a second, the connection ends."""
-        await self
-        while change := await self._take():
-            if change.type != "synced":
+        reader = self._reader
+        if not reader.has_connected:
+            await self
+        while not reader.is_closed():
+            if not reader.pending:
+                if not self._mutex.try_take():
+                    await self._mutex.take()
+                try:
+                    await self._reading.run(reader.fill, in_task=not reader.is_connected())
+                finally:
+                    self._mutex.release()
+            elif (change := reader.pending.popleft()).type != "synced":
                 return change
-            if self._on_synced:
+            elif self._on_synced:
                 await self._io.resolve(self._on_synced())
         await self.aclose()
         raise StopAsyncIteration
@@ -118,13 +124,17 @@ class _Items(AsyncIterator[Result]):
         self._page: Iterator[Result] = iter(())
 
     async def __anext__(self) -> Result:
-        async with self._mutex:
+        if not self._mutex.try_take():
+            await self._mutex.take()
+        try:
             while True:
                 for item in self._page:
                     return item
                 if (page := await self._pages.next_page()) is None:
                     raise StopAsyncIteration
                 self._page = iter(page)
+        finally:
+            self._mutex.release()
 
 
 def _iterating(method: Callable[Concatenate[Listings, _Parameters], Pages[Result]]

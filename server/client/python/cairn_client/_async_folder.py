@@ -35,12 +35,15 @@ class AsyncFolder(Follower):
     def error(self) -> BaseException | None:
         """The failure of the connection or of the last callback."""
         self._check_reader()
+        if self._is_paused():
+            return CairnError("The folder's event loop isn't running; call follow() in the loop that uses the folder.",
+                              code="CLOSED")
         return self._connection_error or self._callback_error
 
     def is_current(self) -> bool:
         """Whether a node has confirmed the values within the last three heartbeats."""
         self._check_reader()
-        return self._is_current()
+        return self._is_current() and not self._is_paused()
 
     async def wait_for(self, index: int, timeout: Duration | None = None) -> None:
         """Waits until `values` has the write with this index, or raises UnavailableError. Then it waits for the callback."""
@@ -62,9 +65,12 @@ class AsyncFolder(Follower):
             raise RuntimeError("the folder isn't loaded; use `async with cairn.follow(…)` or `await cairn.follow(…)`")
         self._check_reader()
 
+    def _is_paused(self) -> bool:
+        return self._reader is not None and not self._is_closed() and self._io.is_paused(self._reader)
+
     def _check_reader(self) -> None:
         """Only a later use is a fault, because many programs end without closing their folders."""
-        if self._reader and not self._is_closed() and self._io.is_stranded(self._reader):
+        if self._reader and not self._is_closed() and (self._reader.cancelled() or self._reader.get_loop().is_closed()):
             self._closed = True
             self._connection_error = CairnError("The folder's event loop has ended or cancelled it; "
                                                 "call follow() in the loop that uses the folder.", code="CLOSED")

@@ -1,5 +1,4 @@
 """The Io of the blocking client, with sockets of urllib3 and with threads. None of its coroutines suspends."""
-import contextlib
 import http.client
 import math
 import os
@@ -83,8 +82,8 @@ class BlockingIo:
             finally:
                 socket.disconnect()
 
-    def slot(self, pool: Pool, deadline: float) -> contextlib.AbstractAsyncContextManager[object]:
-        return contextlib.nullcontext()  # the program's threads limit the calls, and few connections stay open after them
+    def slots(self, pool: Pool) -> None:
+        return None  # the program's threads limit the calls, and few connections stay open after them
 
     def distrust(self, url: SplitResult) -> None:
         self._pools.pop(url, None)

@@ -9,7 +9,6 @@ import math
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar
 from urllib.parse import SplitResult
@@ -19,8 +18,8 @@ from ._errors import UnavailableError
 Cancelled = Callable[[], bool]
 Result = TypeVar("Result")
 Work = Coroutine[Any, Any, Result]
-# Locks have their own pool, so that a burst of calls delays no renewal. A request that waits on the node uses none.
-Pool = Literal["calls", "locks"] | None
+# Locks have their own pools, so that a burst of calls delays no renewal or release.
+Pool = Literal["calls", "locks", "cleanups"]
 
 
 class NetworkFailure(http.client.HTTPException):
@@ -73,6 +72,17 @@ class Signal(Protocol):
     async def wait_at_most(self, seconds: float) -> None: ...
 
 
+class Slots(Protocol):
+    """A semaphore that costs little while a slot is free."""
+
+    def try_take(self) -> bool: ...
+
+    async def take(self, deadline: float = math.inf) -> bool:
+        """Waits for a slot after try_take() has failed. Returns False at the deadline."""
+
+    def release(self) -> None: ...
+
+
 class Io(Protocol):
     async def send(self, url: SplitResult, method: str, target: str, body: bytes | None, headers: dict[str, str],
                    exchange: Exchange) -> Reply: ...
@@ -80,8 +90,8 @@ class Io(Protocol):
     async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> Lines:
         """Raises the CairnError of any status but 200."""
 
-    def slot(self, pool: Pool, deadline: float) -> AbstractAsyncContextManager[object]:
-        """Limits the calls in progress, and so their connections. Raises UnavailableError at the deadline."""
+    def slots(self, pool: Pool) -> Slots | None:
+        """The slots limit the calls in progress, and so their connections."""
 
     def distrust(self, url: SplitResult) -> None:
         """Later requests use none of the present connections."""

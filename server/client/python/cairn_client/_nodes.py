@@ -1,6 +1,7 @@
 """Sends a request to one node after the other, until one can serve it or the time is up."""
 import itertools
 import json
+import math
 import os
 import random
 import re
@@ -19,7 +20,7 @@ Attempt = Callable[[SplitResult, float, Cancelled], Work[Any]]
 _RETRY_SECONDS_MAX = 540  # nodes remember an idempotency key for 10 minutes
 _TIMER_SLACK_SECONDS = 0.02
 _SUSPECT_SECONDS = 0.5
-_CLOSING_SECONDS = 1.5  # for a waiter to give up, and to release what it got
+_CLOSING_SECONDS = 1.5  # for the next waiter to give up, or to release what it got
 GIVE_UP = -1.0  # as `wait_end`
 
 
@@ -36,15 +37,19 @@ class Nodes:
         self._settings, self._token, self._timeout_seconds = settings, settings.token, timeout_seconds
         self._is_signed_in = False
         self.acquiring: dict[object, tuple[int, object]] = {}  # the process and the caller of each acquisition of a lock
+        self.cleanup_at = 0.0  # when the cleanup of any lock last made progress
 
     def __str__(self) -> str:
         return f"{','.join(url.geturl() for url in self.urls)} store={self.store!r}"
 
     async def close(self, caller: object) -> None:
         """Lets waiters give up, because the program may end next. A signal handler can't wait for its own thread."""
-        self.is_closed = True
-        await self.io.pause(_CLOSING_SECONDS, lambda: all(pid != os.getpid() or owner is caller
-                                                          for pid, owner in self.acquiring.copy().values()))
+        def is_settled() -> bool:
+            return (monotonic() - max(began, self.cleanup_at) >= _CLOSING_SECONDS
+                    or all(pid != os.getpid() or owner is caller for pid, owner in self.acquiring.copy().values()))
+
+        self.is_closed, began = True, monotonic()
+        await self.io.pause(math.inf, is_settled)
 
     async def _sign_in(self, url: SplitResult, exchange: Exchange) -> None:
         try:
@@ -193,13 +198,20 @@ class Nodes:
             except BAD_EXCHANGE as failure:
                 raise exchange.error_of(url, failure) from None
 
+        slots = None if has_own_timeout or wait_end not in (None, GIVE_UP) else self.io.slots(pool)
+        if slots and not slots.try_take():
+            # A write that starts without time for its response would needlessly end with an unknown outcome.
+            if not await slots.take(end if is_read or pool == "cleanups" else end - min(1, seconds / 2)):
+                raise UnavailableError("The call timed out behind others of this client; make fewer calls at once, "
+                                       "or raise `timeout`.", outcome=None if is_read else "not_applied")
+            end = monotonic() + seconds if pool == "cleanups" else end
+            seconds = end - monotonic()
         try:
-            async with self.io.slot(None if has_own_timeout or wait_end not in (None, GIVE_UP) else pool, end):
-                return await self.retry(attempt, max(end - monotonic(), 0.001), is_cancelled,
-                                        "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
-        except UnavailableError as error:
-            error.outcome = None if is_read else error.outcome
-            raise
+            return await self.retry(attempt, seconds, is_cancelled,
+                                    "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
+        finally:
+            if slots:
+                slots.release()
 
     def _result_of(self, reply: Reply, url: SplitResult, raw: bool, name: Name | None) -> Any:
         if reply.status >= 300 and reply.status != 304:

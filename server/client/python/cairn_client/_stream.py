@@ -18,13 +18,15 @@ class Stream(Iterator[Change]):
         self._mutexes: dict[int, threading.Lock] = {}  # by process, because a fork can strand one
         run(reader.receive())
 
-    def _take(self) -> Change | None:
-        with self._mutexes.setdefault(os.getpid(), threading.Lock()):
-            run(self._reader.fill())
-            return None if self._reader.is_closed() else self._reader.pending.popleft()
-
     def __next__(self) -> Change:
-        while change := self._take():
+        reader, pid = self._reader, os.getpid()
+        while not reader.is_closed():
+            with self._mutexes.get(pid) or self._mutexes.setdefault(pid, threading.Lock()):
+                if not reader.pending:
+                    run(reader.fill())
+                    if reader.is_closed():
+                        break
+                change = reader.pending.popleft()
             if change.type != "synced":
                 return change
             if self._on_synced:

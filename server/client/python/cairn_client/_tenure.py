@@ -1,10 +1,10 @@
 """Takes, renews and releases a lock on the nodes, with the same rules and defaults as `cairn lock` and `cairn elect`."""
 import contextlib
-import functools
 import math
 import os
 import socket
 from collections.abc import Callable
+from typing import Any
 
 from ._arguments import Duration, Name, bytes_of, if_match, name_path, put_body, seconds_of, with_query
 from ._clock import monotonic, stopwatch
@@ -29,7 +29,6 @@ class Tenure:
                  timeout: Duration | None) -> None:
         self.name, self.raw_name, self.index = name, bytes_of("name", name), 0
         self._nodes, self._path, self._seconds = nodes, name_path("values", name), nodes.call_seconds(timeout)
-        self._call = functools.partial(nodes.call, pool="locks")
         self._ttl_seconds = seconds_of("ttl", ttl, 1)  # a shorter one would be lost with each change of the leader
         holder = f"{socket.gethostname()} pid {os.getpid()}" if holder is None else holder
         self._holder = bytes_of("holder", holder)
@@ -39,6 +38,7 @@ class Tenure:
         self._key: dict[str, str] = {}  # it also identifies the position in the queue
         self._uses_queue = False  # false if the wait was over at the key's first request
         self._is_undecided = False  # a request may have taken the lock
+        self._is_hurried = False  # the release has only _CLEANUP_SECONDS
         self._failure: Exception | None = None
         self._held, self._is_deleted_by_client = held, False
         self._stop_renewing: Callable[[], object] = lambda: None
@@ -89,6 +89,28 @@ class Tenure:
 
     def _must_stop(self) -> bool:
         return self._nodes.is_closed
+
+    async def _call(self, *arguments: Any, **options: Any) -> Any:
+        """A hurried release goes on while others make progress, so its limit applies to silence and not to their number."""
+        nodes = self._nodes
+        if not self._is_hurried:
+            return await nodes.call(*arguments, pool="locks", **options)
+        if nodes.is_closed:  # starting thousands of releases delays the first responses
+            nodes.cleanup_at = monotonic()
+        age = stopwatch()
+        while True:
+            began = monotonic()
+            try:
+                result = await nodes.call(*arguments, pool="cleanups", **options)
+            except UnavailableError:
+                if nodes.cleanup_at <= began or age() >= self._ttl_seconds:
+                    raise
+                continue
+            except CairnError:
+                nodes.cleanup_at = monotonic()
+                raise
+            nodes.cleanup_at = monotonic()
+            return result
 
     async def _acquire(self, deadline: float) -> None:
         has_waited = False
@@ -169,7 +191,7 @@ class Tenure:
 
     async def _release(self, seconds: float, retries_later: bool = False) -> bool:
         """Returns False if the lock was gone. It also works after the client was closed."""
-        self._has_ended = True
+        self._has_ended, self._is_hurried = True, seconds == _CLEANUP_SECONDS
         self._held.discard(self)
         try:
             if self._is_undecided and not self.index:
