@@ -10,6 +10,7 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 ValueType = Literal["string", "other"]
+_MARK_FIELDS = frozenset(("lock", "value_type", "moved_from", "moved_from_base64", "moved_to", "moved_to_base64"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +164,8 @@ def value_of(item: Json, name: str = "") -> Value:
 
 
 def _marks_of(item: Json) -> Json:
+    if _MARK_FIELDS.isdisjoint(item):  # most changes have none, and streams decode many
+        return {}
     return {"lock": item.get("lock", False), "value_type": item.get("value_type"),
             "moved_from": decode_name(item, "moved_from") or None, "moved_to": decode_name(item, "moved_to") or None}
 
