@@ -1,4 +1,5 @@
 // What a person does with the dashboard, in a real browser. run.py starts this.
+import { readdirSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import {
   ask,
@@ -24,58 +25,11 @@ import {
   watchCopies,
 } from "./harness.mjs";
 import { takeScreenshots } from "./screenshots.mjs";
-import "./scenarios_arguments.mjs";
-import "./scenarios_bulk_writes.mjs";
-import "./scenarios_callbacks.mjs";
-import "./scenarios_calls.mjs";
-import "./scenarios_changes.mjs";
-import "./scenarios_charts.mjs";
-import "./scenarios_client.mjs";
-import "./scenarios_clients.mjs";
-import "./scenarios_clocks.mjs";
-import "./scenarios_cluster.mjs";
-import "./scenarios_code_editor.mjs";
-import "./scenarios_connection.mjs";
-import "./scenarios_copy.mjs";
-import "./scenarios_counters.mjs";
-import "./scenarios_editing.mjs";
-import "./scenarios_editor.mjs";
-import "./scenarios_expiry.mjs";
-import "./scenarios_failover.mjs";
-import "./scenarios_flags.mjs";
-import "./scenarios_folders.mjs";
-import "./scenarios_following.mjs";
-import "./scenarios_history.mjs";
-import "./scenarios_leases.mjs";
-import "./scenarios_lists.mjs";
-import "./scenarios_live.mjs";
-import "./scenarios_locks.mjs";
-import "./scenarios_manual.mjs";
-import "./scenarios_marks.mjs";
-import "./scenarios_merge.mjs";
-import "./scenarios_names.mjs";
-import "./scenarios_openfeature.mjs";
-import "./scenarios_orientation.mjs";
-import "./scenarios_package.mjs";
-import "./scenarios_pages.mjs";
-import "./scenarios_plans.mjs";
-import "./scenarios_problems.mjs";
-import "./scenarios_proxy.mjs";
-import "./scenarios_quota.mjs";
-import "./scenarios_rules.mjs";
-import "./scenarios_readme.mjs";
-import "./scenarios_security.mjs";
-import "./scenarios_settings.mjs";
-import "./scenarios_sight.mjs";
-import "./scenarios_steps.mjs";
-import "./scenarios_stores.mjs";
-import "./scenarios_streams.mjs";
-import "./scenarios_sync.mjs";
-import "./scenarios_tree.mjs";
-import "./scenarios_users.mjs";
-import "./scenarios_values.mjs";
 import "./units.mjs";
 import "./units_cluster.mjs";
+
+const topics = readdirSync(`${process.env.REPOSITORY}/tests/browser`).filter((name) => /^scenarios_\w+\.mjs$/.test(name));
+for (const topic of topics.sort()) await import(`./${topic}`);
 
 quickScenario("values appear, change and go without a reload", async (browser) => {
   const cluster = await startCluster();
