@@ -1,74 +1,24 @@
 // Ctrl+K: finds values, views, actions and nodes, and does what is chosen.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { withQuery } from "cairn-client/requests";
+import { hasStatus } from "cairn-client/error";
 import { visibleName } from "../base/bytes";
 import { AddDialog, BackupDialog, SnapshotDialog } from "../cluster/dialogs";
-import { cairn, connection } from "../connection/connection";
+import { problemText } from "../connection/api";
+import { connection } from "../connection/connection";
 import { useKey } from "../base/keys";
 import { matchingItems, nodeItems, type PaletteItem } from "./palette_items";
+import { useFoundValues, type FoundValues } from "./palette_values";
 import { formatPlace, goTo, openValue, type View } from "../base/place";
-import { mayAdminister, mayWriteBelow, readablePrefixes } from "../connection/rights";
+import { mayAdminister, mayWriteBelow } from "../connection/rights";
 import { useGrants, useManagesCluster } from "../connection/session";
 import { Sign, type SignName } from "../parts/sign";
 import { useStore } from "../base/store";
-import { searchPage } from "../base/search_page";
-import { containsWords, nodeSearch, search_limit_text } from "../base/value_rows";
+import { search_limit_text } from "../base/value_rows";
 import { all_stores, loadStores } from "../stores/all_stores";
 import { last_change } from "../parts/last_change";
 import { undoLastChange } from "../parts/toast";
 import { focusValue } from "../editor/value_focus";
-
-const names_max = 10;
-const page_names = 50;
-const page_names_max = 1000;
-const typing_pause_ms = 100;
-
-/** Pages of names of values that a node finds. */
-async function* findNames(prefixes: readonly string[], search: string, signal: AbortSignal): AsyncGenerator<string[]> {
-  const consistency = connection.get().cluster?.ready ? undefined : "local";
-  // What the node can't search for is compared here, with the names.
-  const is_exact = nodeSearch(search) === search;
-  const limit = is_exact ? page_names : page_names_max;
-  for (const prefix of prefixes) {
-    let after: string | undefined;
-    do {
-      const query = { prefix, keys_only: "true", limit, after, consistency };
-      const page = await searchPage(search, async (words) => {
-        const path = withQuery("/v1/values", { ...query, ...words });
-        return (await cairn.request({ method: "GET", path }, { signal })) as { values: { name: string }[]; next?: string };
-      });
-      yield page.values.map(({ name }) => name).filter((name) => is_exact || containsWords(search, name, ""));
-      after = page.next;
-    } while (after !== undefined);
-  }
-}
-
-/** Values for what is typed; first those whose names contain it. */
-function useValues(typed: string): PaletteItem[] {
-  const [names, setNames] = useState<string[]>([]);
-  const prefixes = readablePrefixes(useGrants());
-  useEffect(() => {
-    const left = new AbortController();
-    const search = typed.trim();
-    const find = async () => {
-      const found: string[] = [];
-      for await (const page of findNames(prefixes, search, left.signal)) {
-        if (left.signal.aborted) return;
-        found.push(...page);
-        const isNamed = (name: string) => containsWords(search, name, "");
-        setNames([...found.filter(isNamed), ...found.filter((name) => !isNamed(name))].slice(0, names_max));
-        if (found.length >= names_max) return;
-      }
-    };
-    if (!search) setNames([]);
-    const timer = setTimeout(() => search && void find().catch(() => {}), typing_pause_ms);
-    return () => {
-      clearTimeout(timer);
-      left.abort();
-    };
-  }, [typed, prefixes.join()]);
-  return names.map((name) => ({ kind: "value", label: name, detail: "", sign: "file", run: () => showName(name) }));
-}
+import "./palette.css";
 
 function showNode(id: number): void {
   goTo({ view: "cluster", name: null, version: null });
@@ -84,11 +34,61 @@ function storeItem({ name }: { name: string }): PaletteItem {
   return { kind: "store", label: name, detail: "", sign: "store", run: () => location.assign(formatPlace({ view: "values" }, name)) };
 }
 
-/** An item with exactly that label stays first, so that values that arrive later don't change what Enter does. */
-function useShown(items: PaletteItem[], typed: string): PaletteItem[] {
-  const matching = matchingItems(items, typed);
-  const isExact = ({ label }: PaletteItem) => label.replace("…", "").toLowerCase() === typed.trim().toLowerCase();
-  return [...matching.filter(isExact), ...useValues(typed), ...matching.filter((item) => !isExact(item))];
+const keyOf = ({ kind, label }: PaletteItem) => `${kind} ${label}`;
+
+/** An item with exactly that label comes before the values. The first `settled` items stay in place when more values arrive. */
+function arrange(items: PaletteItem[], search: string, names: readonly string[]): { shown: PaletteItem[]; settled: number } {
+  const matching = matchingItems(items, search);
+  const isExact = ({ label }: PaletteItem) => label.replace("…", "").toLowerCase() === search.toLowerCase();
+  const values = names.map((name): PaletteItem => ({ kind: "value", label: name, detail: "", sign: "file", run: () => showName(name) }));
+  const first = [...matching.filter(isExact), ...values];
+  return { shown: [...first, ...matching.filter((item) => !isExact(item))], settled: first.length };
+}
+
+interface Choice {
+  /** The key of an item that the user has moved to. It stays chosen when values arrive above it. */
+  picked?: string;
+  /** The position to choose otherwise. Arrow keys count here while nothing is listed. */
+  steps: number;
+  has_enter?: boolean;
+}
+
+/** Enter waits until later results can't change the chosen item. */
+function useChoice(items: PaletteItem[], search: string, found: FoundValues, run: (item: PaletteItem) => void) {
+  const [choice, setChoice] = useState<Choice>({ steps: 0 });
+  const { shown, settled } = arrange(items, search, found.names);
+  const wrap = (position: number) => (shown.length > 0 ? ((position % shown.length) + shown.length) % shown.length : -1);
+  const picked_at = shown.findIndex((item) => keyOf(item) === choice.picked);
+  const chosen = picked_at >= 0 ? picked_at : wrap(choice.steps);
+  const is_certain = picked_at >= 0 || (choice.steps >= 0 && choice.steps < settled);
+  useLayoutEffect(() => {
+    if (!choice.has_enter || (found.is_searching && !is_certain)) return;
+    setChoice({ ...choice, has_enter: false });
+    // After a failure, the first item may not be what the user meant.
+    if (shown[chosen] && (is_certain || found.error === undefined)) run(shown[chosen]);
+  });
+  const pick = (item: PaletteItem | undefined) => setChoice({ picked: item && keyOf(item), steps: 0 });
+  const onKeyDown = (event: KeyboardEvent) => {
+    if (event.isComposing) return;
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    if (step !== undefined && shown.length > 0) pick(shown[wrap(chosen + step)]);
+    else if (step !== undefined) setChoice({ steps: choice.steps + step });
+    else if (event.key !== "Enter") return;
+    else if (found.error !== undefined && shown[chosen]) run(shown[chosen]);
+    else {
+      if (found.error !== undefined) found.again();
+      setChoice({ ...choice, has_enter: true });
+    }
+    event.preventDefault();
+  };
+  return { shown, chosen, pick, onKeyDown };
+}
+
+function searchNote({ is_searching, error }: FoundValues, is_empty: boolean): string {
+  if (is_searching) return "Searching…";
+  if (error === undefined) return is_empty ? `Nothing found. ${search_limit_text}` : "";
+  const reason = hasStatus(error, 0) ? "No node responded." : problemText(error);
+  return `The search for values has failed. ${reason}${is_empty ? " Press Enter to retry." : ""}`;
 }
 
 type Asked = "add" | "snapshot" | "backup";
@@ -156,8 +156,8 @@ function Option({ item, position, chosen, onChoose, onRun }: OptionProps) {
   return (
     <div id={`palette-${position}`} role="option" aria-selected={chosen} onPointerMove={onChoose} onClick={onRun}>
       <Sign name={item.sign} />
-      <span class={item.kind === "value" ? "mono palette-name" : "cut"}>{visibleName(item.label)}</span>
-      <small>{item.detail || item.kind}</small>
+      <span class={item.kind === "value" ? "mono palette-name" : item.kind === "store" ? "cut" : "palette-label"}>{visibleName(item.label)}</span>
+      <small class="cut" title={item.detail || undefined}>{item.detail || item.kind}</small>
     </div>
   );
 }
@@ -165,7 +165,6 @@ function Option({ item, position, chosen, onChoose, onRun }: OptionProps) {
 function PaletteDialog({ items, onClose }: { items: PaletteItem[]; onClose(): void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [typed, setTyped] = useState("");
-  const [at, setAt] = useState(0);
   // Opens before the next key press, which is meant for the dialog.
   useLayoutEffect(() => {
     const opener = document.activeElement;
@@ -174,22 +173,14 @@ function PaletteDialog({ items, onClose }: { items: PaletteItem[]; onClose(): vo
       if (opener instanceof HTMLElement) opener.focus();
     };
   }, []);
-  const shown = useShown(items, typed);
-  const chosen = Math.min(at, shown.length - 1);
-  useEffect(() => dialog.current?.querySelector('[aria-selected="true"]')?.scrollIntoView({ block: "nearest" }), [chosen]);
-  const run = (item: PaletteItem | undefined) => {
-    if (!item) return;
+  const run = (item: PaletteItem) => {
     onClose();
     // After the dialog has given back the focus.
     setTimeout(item.run);
   };
-  const onKeyDown = (event: KeyboardEvent) => {
-    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-    if (step !== undefined && shown.length > 0) setAt((chosen + step + shown.length) % shown.length);
-    else if (event.key === "Enter") run(shown[chosen]);
-    else return;
-    event.preventDefault();
-  };
+  const found = useFoundValues(typed.trim());
+  const { shown, chosen, pick, onKeyDown } = useChoice(items, typed.trim(), found, run);
+  useEffect(() => dialog.current?.querySelector('[aria-selected="true"]')?.scrollIntoView({ block: "nearest" }), [chosen]);
   return (
     <dialog
       class="palette"
@@ -212,23 +203,25 @@ function PaletteDialog({ items, onClose }: { items: PaletteItem[]; onClose(): vo
         value={typed}
         onInput={(event) => {
           setTyped(event.currentTarget.value);
-          setAt(0);
+          pick(undefined);
         }}
         onKeyDown={onKeyDown}
       />
       <div id="palette-items" role="listbox" aria-label="Found">
         {shown.map((item, i) => (
           <Option
-            key={`${item.kind} ${item.label}`}
+            key={keyOf(item)}
             item={item}
             position={i}
             chosen={i === chosen}
-            onChoose={() => setAt(i)}
+            onChoose={() => pick(item)}
             onRun={() => run(item)}
           />
         ))}
       </div>
-      {shown.length === 0 && <p class="note">Nothing found. {search_limit_text}</p>}
+      <p class="note" role="status">
+        {searchNote(found, shown.length === 0)}
+      </p>
     </dialog>
   );
 }

@@ -5,7 +5,7 @@ import type { SignName } from "../parts/sign";
 export interface PaletteItem {
   kind: "value" | "view" | "action" | "node" | "store";
   label: string;
-  /** Beside the label, and searched as well. */
+  /** Beside the label. Only a node's is searched: the name of a value must not find the Undo of its change. */
   detail: string;
   sign: SignName;
   run(): void;
@@ -15,7 +15,7 @@ export interface PaletteItem {
 export function matchingItems(items: readonly PaletteItem[], typed: string): PaletteItem[] {
   const words = typed.toLowerCase().split(/\s+/);
   return items.filter(({ kind, label, detail }) => {
-    const text = `${kind} ${label} ${detail}`.toLowerCase();
+    const text = `${kind} ${label} ${kind === "node" ? detail : ""}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
 }
