@@ -5,7 +5,7 @@
 // happened. What it leaves out is a hole, which is read when somebody asks. A stream has no times and authors, so it
 // only says when to read again.
 import { pause, stopwatch } from "cairn-client/attempt";
-import { heldMoment, type ChangeFilter, type ChangesPage } from "cairn-client/changes";
+import { heldMoment, type ChangeFilter, type ChangesPage, type PastChange } from "cairn-client/changes";
 import { hasStatus, maySucceedLater } from "cairn-client/error";
 import { Allowance } from "../base/allowance";
 import { Store } from "../base/store";
@@ -207,7 +207,8 @@ export class EventsModel {
     // The list has moved on.
     if (position < 0) return [];
     const { search } = this.search;
-    const changes = search ? page.changes.filter(({ name, value, comment = "" }) => containsWords(search, name, value) || containsWords(search, "", comment)) : page.changes;
+    const textOf = ({ value, comment = "" }: PastChange) => `${typeof value === "string" ? value : ""}\n${comment}`;
+    const changes = search ? page.changes.filter((change) => containsWords(search, change.name, textOf(change))) : page.changes;
     const writes = takePage(hole, { ...page, changes }, bytes).filter((write) => write.index > hole.after && this.isAfterSince(write));
     const { after, quiet_until = 0 } = hole;
     const rest: Entry[] = page.next !== undefined ? [hole] : [];

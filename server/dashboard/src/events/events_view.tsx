@@ -110,6 +110,7 @@ function EventList({ model, lines, hold, onToggle }: ListProps) {
       columns={columns}
       count={lines.length}
       selected={selected_at}
+      best={lines[0]?.type === "hole" && lines[0].hole.type === "unread" && lines[0].hole.is_reading ? -1 : 0}
       hold={hold}
       onSelect={(position) => setSelected(lines[position]?.key ?? null)}
       onOpen={(position) => open(lines[position])}
@@ -174,6 +175,8 @@ export function EventsView({ place }: { place: Place }) {
   const state = useFeed(model.feed);
   const hold = useHold(model);
   const { lines, newer, newest, toggle, is_paused } = useLines(model, place.hidden, hold.is_held);
+  // `lines` can be a moment older than the model.
+  const is_empty = model.has_begun && lines.length === 0 && linesOf(model.entries, place.hidden.split(","), new Set()).length === 0;
   const note = state.problem ? (
     <p class="note" role="status">
       <span class="dot broken" aria-hidden="true" /> The search has failed
@@ -186,7 +189,7 @@ export function EventsView({ place }: { place: Place }) {
   );
   return (
     <section aria-label="Events">
-      <PlaceBar place={place} note={note}>
+      <PlaceBar place={place} note={note} is_empty={is_empty}>
         <button type="button" aria-pressed={is_paused} disabled={until !== ""} onClick={() => model.paused_at.set(is_paused ? null : newest)}>
           {is_paused ? "Resume" : "Pause"}
         </button>

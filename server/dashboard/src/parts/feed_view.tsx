@@ -1,6 +1,6 @@
 // What the views of a folder have in common: where they are, and what has become of their stream.
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { visibleLine, visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
 import type { FeedState } from "../connection/feed";
@@ -8,6 +8,7 @@ import { useKey } from "../base/keys";
 import { filterBy, formatPlace, goTo, type Place } from "../base/place";
 import { grantText, mayRead, mayReadName, readablePrefixes, unlistedGrants } from "../connection/rights";
 import { credentialWord, useGrants } from "../connection/session";
+import { addSearchKey, dropSearchKeys, search_keys } from "./search_keys";
 import { Sign } from "./sign";
 import { useStore } from "../base/store";
 import { search_limit_text } from "../base/value_rows";
@@ -48,7 +49,7 @@ export function Crumbs({ place }: { place: Place }) {
 const typing_pause_ms = 150;
 
 /** What is typed is searched for when the person pauses. `/` leads here. */
-function SearchField({ place }: { place: Place }) {
+function SearchField({ place, is_empty }: Pick<BarProps, "place" | "is_empty">) {
   const [typed, setTyped] = useState(place.search);
   const field = useRef<HTMLInputElement>(null);
   const timer = useRef<ReturnType<typeof setTimeout>>();
@@ -56,11 +57,25 @@ function SearchField({ place }: { place: Place }) {
     if (place.search !== typed.trim()) setTyped(place.search);
   }, [place.search]);
   useEffect(() => () => clearTimeout(timer.current), []);
+  // A value that matches later must not open unasked.
+  useLayoutEffect(() => void (is_empty && dropSearchKeys()));
+  useLayoutEffect(() => dropSearchKeys, []);
   useKey("/", () => field.current?.select());
   const type = (text: string) => {
     setTyped(text);
+    dropSearchKeys();
     clearTimeout(timer.current);
     timer.current = setTimeout(() => filterBy({ search: text.trim() }), typing_pause_ms);
+  };
+  const onKeyDown = (event: KeyboardEvent) => {
+    const search = typed.trim();
+    if (event.isComposing || (event.key !== "ArrowDown" && event.key !== "Enter")) return;
+    if (event.key === "Enter" && !search && !search_keys.get()) return;
+    event.preventDefault();
+    clearTimeout(timer.current);
+    // This also draws the view again, which then replaces the list of the old text before that list sees the key.
+    filterBy({ search });
+    addSearchKey(event.key);
   };
   return (
     <label class="search">
@@ -74,9 +89,8 @@ function SearchField({ place }: { place: Place }) {
         spellcheck={false}
         autocapitalize="off"
         onInput={(event) => type(event.currentTarget.value)}
-        onKeyDown={(event) => {
-          if (event.key === "ArrowDown") document.querySelector<HTMLElement>(".virtual")?.focus();
-        }}
+        onKeyDown={onKeyDown}
+        onBlur={dropSearchKeys}
       />
       <kbd aria-hidden="true">/</kbd>
     </label>
@@ -115,19 +129,21 @@ interface BarProps {
   place: Place;
   /** How current the list is. */
   note: ComponentChildren;
+  /** The list was read to its end, and has no rows. */
+  is_empty?: boolean;
   /** More fields and buttons. */
   children: ComponentChildren;
 }
 
 /** Where in the tree of names the list is, and what it is searched for. */
-export function PlaceBar({ place, note, children }: BarProps) {
+export function PlaceBar({ place, note, is_empty, children }: BarProps) {
   return (
     <>
       <OwnPrefixes place={place} />
       <div class="bar place-bar">
         <Crumbs place={place} />
         {note}
-        <SearchField place={place} />
+        <SearchField place={place} is_empty={is_empty} />
         {children}
       </div>
     </>

@@ -1,5 +1,5 @@
 // Several values of a list, marked to delete, export or copy them together.
-import { useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { toJson } from "cairn-client/names";
 import { getRequest } from "cairn-client/requests";
 import { encodeValue, type Value } from "cairn-client/values";
@@ -7,9 +7,12 @@ import { cairn, connection } from "../connection/connection";
 import { copyAndTell } from "./copy";
 import { curlLine } from "../connection/curl";
 import type { Seen } from "./delete_marked";
+import { visibleName } from "../base/bytes";
 import { clickLink } from "../base/download";
 import { counted } from "../base/format";
+import { place } from "../base/place";
 import { lazyView } from "./lazy_view";
+import { keepFocus } from "./list_focus";
 import { partsOf } from "./parts_of";
 import { tell } from "./toast";
 import { fileStem } from "./target";
@@ -20,6 +23,7 @@ export interface Marks {
   indexOf(name: string): number;
   has(position: number): boolean;
   toggle(position: number, extend: boolean): void;
+  startAt(position: number): void;
   clear(): void;
 }
 
@@ -32,10 +36,17 @@ interface Rows {
 /** Folders can't be marked. */
 export function useMarks(rows: Rows): Marks {
   const [names, setNames] = useState<ReadonlySet<string>>(new Set());
+  /** A range begins at the row that was last marked, moved to or opened. */
   const last = useRef("");
+  const opened = useRef<string | null>(null);
+  const { name: open_name } = place.get();
+  if (open_name && open_name !== opened.current) last.current = open_name;
+  opened.current = open_name;
+  const startAt = (position: number) => void (last.current = rows.at(position)?.name ?? "");
   const indexes = useRef(new Map<string, number>());
   const toggle = (position: number, extend: boolean) => {
-    const from = extend ? Math.max(0, rows.find(last.current)) : position;
+    const start = extend ? rows.find(last.current) : -1;
+    const from = start < 0 ? position : start;
     const next = new Set(names);
     for (let i = Math.min(from, position); i <= Math.max(from, position); i += 1) {
       const row = rows.at(i);
@@ -43,12 +54,13 @@ export function useMarks(rows: Rows): Marks {
       if (extend || !next.delete(row.name)) next.add(row.name);
       indexes.current.set(row.name, row.index);
     }
-    last.current = rows.at(position)?.name ?? "";
+    startAt(position);
     setNames(next);
   };
   return {
     names,
     toggle,
+    startAt,
     indexOf: (name) => rows.at(rows.find(name))?.index || (indexes.current.get(name) ?? 0),
     has: (position) => rows.at(position)?.index !== 0 && names.has(rows.at(position)?.name ?? ""),
     clear: () => {
@@ -56,6 +68,11 @@ export function useMarks(rows: Rows): Marks {
       setNames(new Set());
     },
   };
+}
+
+/** Don't memoize it: `onMark` belongs to the current selection and to the row's current position. */
+export function MarkBox({ name, marked, onMark }: { name: string; marked: boolean; onMark(extend: boolean): void }) {
+  return <input type="checkbox" tabIndex={-1} aria-label={`Select ${visibleName(name)}`} checked={marked} onClick={({ shiftKey }) => onMark(shiftKey)} />;
 }
 
 const reads_at_once = 16;
@@ -85,7 +102,9 @@ export function MarkBar({ marks, may_delete }: { marks: Marks; may_delete: boole
   const [deleting, setDeleting] = useState<Seen[] | null>(null);
   const names = [...marks.names];
   const { base } = connection.get();
-  if (names.length === 0 && !deleting) return null;
+  const is_shown = names.length > 0 || deleting !== null;
+  useLayoutEffect(() => (is_shown ? () => void setTimeout(keepFocus) : undefined), [is_shown]);
+  if (!is_shown) return null;
   const copy = () => copyAndTell(names.map((name) => curlLine(base, getRequest(name))).join("\n"));
   const save = () => exportValues(names).catch((error: Error) => tell(`Export failed: ${error.message}`));
   const ask = () => setDeleting(names.map((name) => ({ name, index: marks.indexOf(name) })));

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import { useKey } from "../base/keys";
+import { keepFocus } from "./list_focus";
 import { Sign } from "./sign";
 
 interface Props {
@@ -15,15 +16,13 @@ interface Props {
 }
 
 /** What had the focus may be gone with the panel, unless another one has come in its place. */
-function keepFocus(): void {
-  if (document.querySelector(".side-panel")) return;
-  const next = document.querySelector<HTMLElement>(".virtual") ?? document.getElementById("main");
-  if (document.activeElement === document.body) next?.focus();
+function keepFocusAfterPanel(): void {
+  if (!document.querySelector(".side-panel")) keepFocus();
 }
 
 export function SidePanel({ title, heading, actions, onClose, children }: Props) {
   useKey("Escape", onClose);
-  useEffect(() => () => void setTimeout(keepFocus), []);
+  useEffect(() => () => void setTimeout(keepFocusAfterPanel), []);
   return (
     <aside class="side-panel" aria-label={title}>
       <header>

@@ -2,8 +2,11 @@
 // End, Enter; where rows can be marked, Space.
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useStore } from "../base/store";
 import type { Hold } from "./hold";
+import { keepFocus } from "./list_focus";
 import { DrawnNames } from "./name_cell";
+import { dropSearchKeys, search_keys } from "./search_keys";
 import { parents_px, TreeParents, type Parents } from "./tree_parents";
 
 export interface Column {
@@ -22,13 +25,16 @@ interface Props {
   selected: number;
   onSelect(position: number): void;
   onOpen(position: number, by_key: boolean): void;
-  /** Rows for one action on all of them. `extend`: from the last one on. */
+  /** Rows for one action on all of them. `extend`: from the row that was last toggled or passed to `startAt`. */
   marks?: {
     has(position: number): boolean;
     toggle(position: number, extend: boolean): void;
+    startAt(position: number): void;
     /** Whether a click marks that row instead of opening it. */
     byClick(position: number): boolean;
   };
+  /** The row to which Down and Enter in the search field lead. Default: 0; -1: the results aren't there yet. */
+  best?: number;
   /** The last rows are in sight. */
   onEnd?(): void;
   /** Called after each drawing with the first row in sight, and how many rows fit. */
@@ -139,12 +145,15 @@ function isControl(target: EventTarget | null): boolean {
 }
 
 /** Rows can move during a click. It opens or marks the row that was pressed. */
-function usePointer({ count, marks, rowKey, onSelect, onOpen }: Props) {
+function usePointer({ count, marks, rowKey, opened, onSelect, onOpen }: Props) {
   const pressed = useRef<{ position: number; key: string; x: number; y: number } | null>(null);
   const open = (position: number) => {
+    marks?.startAt(position);
     onSelect(position);
     onOpen(position, false);
   };
+  // The keys go on from a marked row. Beside an open value, selecting the row would also open it.
+  const followMark = (position: number) => !opened && onSelect(position);
   return {
     onDown({ button, target, clientX: x, clientY: y }: PointerEvent, position: number) {
       pressed.current = button !== 0 || isControl(target) ? null : { position, key: rowKey(position), x, y };
@@ -158,10 +167,13 @@ function usePointer({ count, marks, rowKey, onSelect, onOpen }: Props) {
       const { position, key, x, y } = pressed.current;
       const now = findNear(count, position, (candidate) => rowKey(candidate) === key);
       if (now < 0 || Math.hypot(clientX - x, clientY - y) > moved_px) return;
-      if (marks && (marks.byClick(now) || ctrlKey || metaKey || shiftKey)) marks.toggle(now, shiftKey);
-      else open(now);
+      if (marks && (marks.byClick(now) || ctrlKey || metaKey || shiftKey)) {
+        marks.toggle(now, shiftKey);
+        followMark(now);
+      } else open(now);
     },
     onClick({ detail, target }: MouseEvent, position: number) {
+      if ((target as Element).matches(".cell-mark input")) followMark(position);
       // Assistive technology clicks without a pointer.
       if (detail === 0 && !isControl(target)) open(position);
     },
@@ -212,7 +224,10 @@ function useKeys(props: Props, select: (position: number) => void, { height, row
     }
     const is_there = selected >= 0 && selected < count;
     if (moved_to !== undefined) {
-      if (event.shiftKey && marks) marks.toggle(moved_to, true);
+      if (event.shiftKey && marks) {
+        marks.startAt(is_there ? selected : moved_to);
+        marks.toggle(moved_to, true);
+      }
       select(moved_to);
     } else if (event.key === "Enter" && is_there) props.onOpen(selected, true);
     else if (!props.onKey?.(event.key, select)) {
@@ -221,6 +236,28 @@ function useKeys(props: Props, select: (position: number) => void, { height, row
     }
     event.preventDefault();
   };
+}
+
+/** Carries out the keys that were pressed in the search field. The first Down only enters the list. */
+function useSearchKeys(props: Props, box: { current: HTMLElement | null }, select: (position: number) => void): void {
+  const keys = useStore(search_keys);
+  const { count, selected, best = 0 } = props;
+  useLayoutEffect(() => {
+    if (!keys || best < 0 || count === 0) return;
+    dropSearchKeys();
+    const position = Math.min(count - 1, best + Math.max(0, keys.downs - 1));
+    box.current?.focus();
+    if (position !== selected) select(position);
+    if (keys.has_enter) props.onOpen(position, true);
+  });
+}
+
+/** A view replaces its list with a note when the last row goes. */
+function useFocusHandover(box: { current: HTMLElement | null }): void {
+  useLayoutEffect(() => {
+    const element = box.current;
+    return () => void (element?.contains(document.activeElement) && setTimeout(keepFocus));
+  }, []);
 }
 
 function rowPlace({ branch }: Props, position: number, row_px: number) {
@@ -270,10 +307,13 @@ export function VirtualList(props: Props) {
 
   const pointer = usePointer(props);
   const select = (position: number) => {
+    marks?.startAt(position);
     props.onSelect(position);
     scrollTo(props, box.current, row_px, position);
   };
   useRevealing(props, box, sight);
+  useSearchKeys(props, box, select);
+  useFocusHandover(box);
   const onKeyDown = useKeys(props, select, sight, last_selected.current);
   const uncovered = firstUncovered(props, sight);
   const is_in_sight = selected >= first && selected < last;

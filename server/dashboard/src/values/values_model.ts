@@ -69,6 +69,11 @@ export class ValuesModel implements ListingOwner {
     return [...this.listings.values()].every((listing) => listing.is_complete);
   }
 
+  /** The view draws rows a moment after they were read, so its own rows can't say this. */
+  get is_empty(): boolean {
+    return this.top.next === null && this.top.rows.count === 0;
+  }
+
   /** As they are now. */
   rows(): RowList {
     if (this.search) return this.top.rows;

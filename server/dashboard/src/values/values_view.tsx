@@ -12,7 +12,7 @@ import { FeedNote, PlaceBar, ReadablePrefixes, SearchScope } from "../parts/feed
 import { FolderFacts, FolderSize, useFolderActions, useValueActions } from "../folders/folder_parts";
 import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
-import { MarkBar, useMarks, type Marks } from "../parts/marks";
+import { MarkBar, MarkBox, useMarks, type Marks } from "../parts/marks";
 import { Menu } from "../parts/menu";
 import { pressInTree, TreeName, treeShape, useCurrentRow } from "../parts/tree";
 import { goTo, openValue, place as current_place, type Place } from "../base/place";
@@ -45,10 +45,9 @@ interface CellsProps {
   row: Row;
   /** The folder at the top of the tree; null: the row is a match of a search. */
   prefix: string | null;
-  marked: boolean;
   is_selected: boolean;
   may_change: boolean;
-  onMark(): void;
+  /** Both callbacks must only set a state, because Cells keeps the ones that it got first. */
   onSelect(row: Row): void;
   onPercentage(seen: SeenFlag): void;
 }
@@ -70,18 +69,11 @@ function RowValue({ row, is_selected, may_change, onPercentage }: CellsProps) {
 }
 
 function Cells(props: CellsProps) {
-  const { row, prefix, marked, is_selected, may_change, onMark, onSelect } = props;
-  const is_folder = row.index === 0;
-  const name = visibleName(row.name);
+  const { row, prefix, is_selected, may_change, onSelect } = props;
   // The same elements as before aren't looked at again.
   return useMemo(
     () => (
       <>
-        <span class="cell-mark" role="gridcell">
-          {!is_folder && (
-            <input type="checkbox" tabIndex={-1} aria-label={`Select ${name}`} checked={marked} onChange={onMark} />
-          )}
-        </span>
         <TreeName row={row} prefix={prefix} onToggled={() => onSelect(row)} />
         <span class={`cell-value ${row.is_gone ? "gone" : row.is_binary ? "bytes" : ""}`} role="gridcell">
           {row.lock && !row.is_gone && <LockBadge />}
@@ -97,7 +89,7 @@ function Cells(props: CellsProps) {
         <ChangedCell index={row.is_gone ? 0 : row.index} at_ms={row.at_ms} by={row.by} />
       </>
     ),
-    [row, prefix, marked, is_selected, may_change],
+    [row, prefix, is_selected, may_change],
   );
 }
 
@@ -105,7 +97,7 @@ function NoValues({ place, model }: { place: Place; model: ValuesModel }) {
   const { base } = useStore(connection);
   const may_write = mayWriteBelow(useGrants(), place.prefix);
   const problem = model.top.failure || model.feed.state.get().problem;
-  if (model.top.next !== null) return <p class="empty">{problem || (place.search ? "Searching…" : "Loading…")}</p>;
+  if (!model.is_empty) return <p class="empty">{problem || (place.search ? "Searching…" : "Loading…")}</p>;
   if (place.search) return <p class="empty">No values match your search.</p>;
   return (
     <div class="empty">
@@ -218,6 +210,7 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening, onPerc
     opening.entered.current = false;
   }, []);
   const prefix = place.search ? null : place.prefix;
+  const exact_at = [place.prefix + place.search, place.search].map((name) => rows.find(name)).find((position) => position >= 0) ?? -1;
   return (
     <VirtualList
       {...treeShape(rows, prefix)}
@@ -225,6 +218,7 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening, onPerc
       kind="values"
       columns={columns}
       selected={opening.selected_at}
+      best={Math.max(0, place.search ? exact_at : opening.selected_at)}
       opened={place.name}
       marks={{ ...marks, byClick: (position) => marking && rows.at(position)?.index !== 0 }}
       onSelect={opening.select}
@@ -234,11 +228,17 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening, onPerc
       onSight={onSight}
       row={(position) => {
         const row = rows.at(position);
-        const mark = () => marks.toggle(position, false);
         if (!row) return null;
         const is_selected = position === opening.selected_at;
         const may_change = !is_selecting && !replaced && mayWrite(grants, row.name);
-        return <Cells {...{ row, prefix, is_selected, may_change, onPercentage }} marked={marks.names.has(row.name)} onMark={mark} onSelect={opening.setSelected} />;
+        return (
+          <>
+            <span class="cell-mark" role="gridcell">
+              {row.index !== 0 && <MarkBox name={row.name} marked={marks.names.has(row.name)} onMark={(extend) => marks.toggle(position, extend)} />}
+            </span>
+            <Cells {...{ row, prefix, is_selected, may_change, onPercentage }} onSelect={opening.setSelected} />
+          </>
+        );
       }}
     />
   );
@@ -275,6 +275,7 @@ export function ValuesView({ place }: { place: Place }) {
     <section aria-label="Values" class={marking || marks.names.size > 0 ? "marking" : ""}>
       <PlaceBar
         place={place}
+        is_empty={model.is_empty}
         note={
           <FeedNote state={state} pace={model.is_busy ? "Busy, updated at intervals" : undefined}>
             {countText(model, current)}
