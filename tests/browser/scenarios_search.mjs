@@ -37,7 +37,8 @@ scenario("search: the palette opens what was typed, and says when it can't searc
     await until(`${first} comes first`, async () => (await options(page))[0] === first);
   };
   await find("staging/db/host", "staging/db/host");
-  await typeAhead(page, input, "prod/db/host", ["Enter"], () => page.getByRole("dialog").getByText("Searching…").waitFor());
+  const searching = page.getByRole("dialog").getByText("Searching…");
+  await typeAhead(page, input, "prod/db/host", ["Enter"], () => searching.waitFor());
   await panel(page, "prod/db/host").waitFor();
   await find("web/port", "web/port");
   await typeAhead(page, input, "db/host", ["ArrowDown", "Enter"]);
