@@ -401,8 +401,6 @@ scenario("editor: broken JSON isn't saved over JSON without a question; its layo
   await put(cluster.base, "j", '{"a":1,"b":3}');
   await button(page, "Save").click();
   await page.getByText("Different lines are highlighted: 1 in the current version, 1 in yours.").waitFor();
-  // However often it changes meanwhile.
-  await put(cluster.base, "j", '{"a":1,"b":4}');
   await button(page, "Overwrite with your version").click();
   await page.getByText(/^Saved\. The index is now/).waitFor();
   equal(JSON.parse(await valueOf(cluster, "j")).b, 2, "overwritten");

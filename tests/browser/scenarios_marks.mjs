@@ -93,7 +93,6 @@ scenario("marks: a new value is a setting, and an edit keeps the mark", async (b
       await page.getByText(`Saved. The index is now ${saved.index}.`).waitFor();
     }
   }
-  equal(await button(toast(page), "Undo").count(), 0, "offers to undo the edit of a lock");
   await field(page).fill("permanent");
   await page.getByRole("checkbox", { name: /Never expires/ }).check();
   await button(page, "Save").click();
@@ -101,13 +100,14 @@ scenario("marks: a new value is a setting, and an edit keeps the mark", async (b
   await close();
 });
 
-scenario("marks: the switch of a lock keeps the mark, and offers no Undo", async (browser) => {
+scenario("marks: the switch of a lock keeps the mark, and its Undo says why it does nothing", async (browser) => {
   const { cairn, page, close } = await begin(browser);
   await cairn.set("busy", "true", as_lock);
   await row(page, "busy").getByRole("switch").click();
   await toast(page).getByText("busy is now false.").waitFor();
   equal((await cairn.get("busy")).lock, true, "the mark");
-  equal(await button(toast(page), "Undo").count(), 0, "offers to undo it");
+  await button(toast(page), "Undo").click();
+  await page.getByRole("dialog").getByText(/is a lock/).waitFor();
   await close();
 });
 

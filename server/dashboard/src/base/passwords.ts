@@ -112,6 +112,17 @@ function valueBegin(scanner: Scanner, key_end: number): number {
   return scanner.isAny(":", colon) ? scanner.after(spaces, colon + 1) : -1;
 }
 
+/** The argument after an option such as --password, in a command line or a JSON list. -1: there is none. */
+function argumentBegin(scanner: Scanner, key: string, key_end: number): number {
+  if (!key.startsWith("--") || key.startsWith("---")) return -1;
+  if (scanner.text.startsWith('",', key_end)) {
+    const quote = scanner.after(spaces, key_end + 2);
+    return scanner.isAny('"', quote) && !scanner.isAny("-", quote + 1) ? quote : -1;
+  }
+  const begin = scanner.after(" \t", key_end);
+  return begin > key_end && !scanner.isAny("-\r\n", begin) ? begin : -1;
+}
+
 function namedValueColon(scanner: Scanner, key_begin: number, key_end: number): number {
   const { text } = scanner;
   let at = scanner.after(" \t", key_end + Number(scanner.isAny("\"'", key_end)));
@@ -195,11 +206,14 @@ function addKeyedValue(scanner: Scanner, key_begin: number, key: string): number
   const { text } = scanner;
   const key_end = namedValueColon(scanner, key_begin, key_begin + key.length);
   let begin = valueBegin(scanner, key_end);
+  const is_argument = begin < 0;
+  if (is_argument) begin = argumentBegin(scanner, key, key_end);
   const may_be_named_later = key === "value" && key_begin >= scanner.unnamed_value_end;
   if (begin < 0 || !(may_be_named_later || scanner.isSecretName(key) || /^(Authorization|sig|SharedAccessSignature)$/i.test(key))) return key_begin + key.length;
   const quote = /^(?:\\"|"|')/.exec(text.slice(begin, begin + 2))?.[0];
   let end: number;
   if (quote) end = quotedEnd(scanner, quote, (begin += quote.length));
+  else if (is_argument) end = scanner.until(address_ends, begin);
   else if (scanner.isAny("=", scanner.after(" \t", key_end))) end = scanner.isAny("?&", key_begin - 1) ? scanner.until('& \t\r\n"', begin) : assignedEnd(scanner, begin);
   else if (scanner.isAny("{[", begin)) end = bracketsEnd(scanner, begin);
   else end = scanner.isAny(":", key_end) ? yamlEnd(scanner, key_end, begin) : scanner.until(" \t\r\n,}]", begin);

@@ -20,6 +20,8 @@ export interface Clash {
   theirs: Value | null;
   /** Why nobody knows what is there now; null: it was read. */
   unread: string | null;
+  /** The dialog showed an earlier version, and then the value changed again. */
+  is_repeated?: boolean;
 }
 
 interface Props extends Clash {
@@ -32,7 +34,7 @@ interface Props extends Clash {
   busy: boolean;
   /** An earlier save may have been applied. */
   is_uncertain: boolean;
-  /** Saves or deletes, whatever is there by now. */
+  /** Replaces or deletes the version that is shown. */
   onForce(): void;
   onTakeTheirs(): void;
   /** Goes on editing with this draft, from the current version. */
@@ -142,7 +144,8 @@ function Choices(props: Props & { merge: Merge | null }) {
   return (
     <footer class="dialog-foot" ref={footer}>
       {unread === null && (wanted === "save" || theirs) && (
-        <button type="button" class="danger" disabled={busy} onClick={props.onForce}>
+        // The second half of a double click would act on a newer version that has only just appeared.
+        <button type="button" class="danger" disabled={busy} onClick={({ detail }) => detail > 1 || props.onForce()}>
           {busy ? "Working…" : forceText(wanted, theirs)}
         </button>
       )}
@@ -173,6 +176,11 @@ export function Conflict(props: Props) {
   const nothing_done = wanted === "delete" ? "The value was not deleted." : not_saved;
   return (
     <Dialog title={`Conflict: ${visibleName(name)} has changed`} wide onClose={props.onEditOn} onShown={look}>
+      {props.is_repeated && (
+        <p class="warn" role="alert">
+          It has changed again while this dialog was open. Check the current version, and choose again.
+        </p>
+      )}
       {unread !== null ? (
         <p class="bad" role="status">
           {nothing_done} The current version could not be read. {unread}

@@ -1,5 +1,5 @@
 // The question before a value is deleted.
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { hasStatus } from "cairn-client/error";
 import { deleteRequest } from "cairn-client/requests";
 import type { Value } from "cairn-client/values";
@@ -10,7 +10,9 @@ import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { EndsWith } from "../parts/ends_with";
 import { Confirm } from "../parts/dialog";
-import { deleteValue } from "./value_edit";
+import { mayBeApplied } from "../connection/leader";
+import { tell } from "../parts/toast";
+import { deleteValue } from "./own_write";
 
 interface Props {
   /** As it was read: only this version is deleted. */
@@ -26,15 +28,19 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
   const [was_gone, setWasGone] = useState(false);
   const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
   const { comment, is_valid, field } = useComment();
+  const is_uncertain = useRef(false);
   const run = async () => {
     try {
-      await deleteValue(value.name, value.index, !value.lock, comment);
+      await deleteValue(value.name, value.index, comment);
       setStage("done");
     } catch (error) {
+      is_uncertain.current ||= mayBeApplied(error);
       if (!hasStatus(error, 412)) throw error;
       if ((await cairn.get(value.name).catch(() => undefined)) === null) {
         setWasGone(true);
-        return "The value was already deleted or has expired.";
+        // An attempt without a response may have deleted it, and stays the change that Undo takes back.
+        tell("The value was already deleted or has expired.", is_uncertain.current ? undefined : []);
+        return "";
       }
       await onConflict(field.typed);
       return "";

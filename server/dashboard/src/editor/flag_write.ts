@@ -5,14 +5,14 @@ import { withSetting, type Flag } from "../base/flag_text";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
 import { mayBeApplied, withLeader } from "../connection/leader";
-import { tell, tellFailure } from "../parts/toast";
+import { tellFailure } from "../parts/toast";
+import { writeWithUndo } from "./own_write";
 
 /** The version of a flag that the user saw. */
 export interface SeenFlag {
   name: string;
   index: number;
   flag: Flag;
-  lock?: boolean;
 }
 
 /** Returns the new index. */
@@ -36,9 +36,9 @@ export async function reportingFailure(name: string, write: () => Promise<void>)
   }
 }
 
-/** Shows a message, with Undo unless the flag is a lock. Throws an error for problemText(). */
-export async function setFlag({ name, index, flag, lock }: SeenFlag, setting: Flag["setting"], comment?: string): Promise<void> {
+/** Shows a message, with Undo. Throws an error for problemText(). */
+export async function setFlag({ name, index, flag }: SeenFlag, setting: Flag["setting"], comment?: string): Promise<void> {
   const { text, word } = withSetting(flag, setting);
-  const written = await replaceText(name, index, text, comment);
-  tell(`${visibleName(name)} is now ${word}.`, lock ? [] : [written]);
+  const write = { name, value: text, replaces: index, comment };
+  await writeWithUndo(write, `${visibleName(name)} is now ${word}.`, () => replaceText(name, index, text, comment));
 }

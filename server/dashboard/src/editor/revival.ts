@@ -10,12 +10,14 @@ import { isUnlisted, readPage } from "../connection/lease_reads";
 import { namedVersions, type NamedVersion } from "./versions";
 
 export const was_lock_text = "This value was a lock. Only the program that holds a lock can create it.";
-const expired_text = "Its time of expiry has passed, so this version can't be restored.";
+export const expired_text = "Its time of expiry has passed, so this version can't be restored.";
 
 /** A revert of one name, which writes only what its dry run has shown. */
 export interface Revert {
   request: PlanRequest;
   expiry: Expiry;
+  /** Of the version that it replaces. Missing: it creates the value. */
+  index: number | undefined;
 }
 
 /** Returns why `version` can't replace `current`, as far as that needs no request; null: it may. */
@@ -102,7 +104,7 @@ export async function planRevert(version: NamedVersion, current: Value | null): 
   if (skipped) throw new Error(`Nothing was restored: ${visibleName(name)} ${skipped.detail}.`);
   if (!change || change.type === "deleted") throw new Error(expired_text);
   if (change.previous?.index !== current?.index) return "changed";
-  return { request: { ...request, plannedAt: plan.index }, expiry: expiryOf(change) };
+  return { request: { ...request, plannedAt: plan.index }, expiry: expiryOf(change), index: current?.index };
 }
 
 /** Returns the index of the write. */

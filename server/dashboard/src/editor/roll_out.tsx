@@ -48,7 +48,7 @@ export function useRollOut(live: Value | null, disabled: boolean): { items: Menu
   const flag = live && flagOf(live.value);
   const is_switch = live && flag && typeof flag.setting === "boolean";
   return {
-    items: is_switch ? [{ label: "Roll out…", disabled, onSelect: () => setSeen({ name: live.name, index: live.index, flag, lock: live.lock }) }] : [],
+    items: is_switch ? [{ label: "Roll out…", disabled, onSelect: () => setSeen({ name: live.name, index: live.index, flag }) }] : [],
     dialog: seen && <PercentageDialog seen={seen} onClose={() => setSeen(null)} />,
   };
 }

@@ -19,7 +19,7 @@ import type { NamedVersion } from "./versions";
 import { Store } from "../base/store";
 import { bytesOfDraft, draftOf, empty_draft, sameBytes, textDraft, type Draft } from "./value_text";
 import { sentComment } from "../parts/comment";
-import { tell } from "../parts/toast";
+import { deleteValue, writeWithUndo } from "./own_write";
 
 export interface EditState extends ExpiryInput {
   name: string;
@@ -38,11 +38,11 @@ export interface EditState extends ExpiryInput {
   note: { text: string; bad: boolean } | null;
   clash: Clash | null;
   asked: AskedExpiry | null;
-  /** The edits that Revert or "Use current version" have dropped since the last save, the latest first. */
+  /** The edits that Revert, Discard or "Use current version" have dropped since the last save, the latest first. */
   discarded: readonly Discarded[];
 }
 
-type Discarded = Pick<EditState, "name" | "basis" | "is_foreign" | "draft" | keyof ExpiryInput>;
+type Discarded = Pick<EditState, "name" | "basis" | "is_foreign" | "draft" | "comment" | keyof ExpiryInput>;
 
 const discarded_max = 5;
 const kept_names_max = 20;
@@ -81,12 +81,6 @@ function sizeRemark(error: unknown, value: Bytes): string {
 export function hasNewText({ draft, bytes, basis }: EditState): boolean {
   if (!basis) return draft.format === "large" || draft.text !== "";
   return bytes === null || !sameBytes(bytes, basis.value);
-}
-
-/** Without `index`, any version is deleted. Unlike DELETE, a transaction returns the index that Undo needs. */
-export async function deleteValue(name: string, index: number | undefined, offers_undo: boolean, comment?: string): Promise<void> {
-  const written = await cairn.txn([{ delete: index === undefined ? { name } : { name, index } }], { comment });
-  tell("Value deleted.", offers_undo && written.results[0]?.deleted ? [written.index] : []);
 }
 
 export class ValueEdit {
@@ -155,8 +149,8 @@ export class ValueEdit {
 
   /** Empty if nothing would be lost. */
   private unsaved(): Discarded[] {
-    const { name, basis, is_foreign, draft, ttl, drops_expiry } = this.state.get();
-    return this.is_dirty ? [{ name, basis, is_foreign, draft, ttl, drops_expiry }] : [];
+    const { name, basis, is_foreign, draft, comment, ttl, drops_expiry } = this.state.get();
+    return this.is_dirty ? [{ name, basis, is_foreign, draft, comment, ttl, drops_expiry }] : [];
   }
 
   private setDiscarded(discarded: readonly Discarded[]): void {
@@ -248,18 +242,11 @@ export class ValueEdit {
     });
   }
 
-  /** Replaces whatever is there by now: a value that changes all the time would never meet an earlier condition. */
+  /** Replaces only the version that the conflict shows. */
   overwrite(): Promise<boolean> {
     const state = this.state.get();
     const theirs = state.clash?.theirs;
-    return this.write(state.bytes, async () => {
-      if (!theirs) return this.recreation();
-      const expiry = expiryOptions(theirs, state);
-      if (expiry.keepExpiry) return { ...expiry, index: "*" };
-      // This replaces the lease, too. If that isn't the one that the person saw, the condition fails.
-      const now = await cairn.get(state.name);
-      return { ...expiry, ...conditionOf(now && now.lease === theirs.lease ? now : theirs) };
-    });
+    return this.write(state.bytes, async () => (theirs ? { ...expiryOptions(theirs, state), ...conditionOf(theirs) } : this.recreation()));
   }
 
   /** Writes `version`, which has this content, unless the value has changed since `current`. */
@@ -340,8 +327,11 @@ export class ValueEdit {
     // Nobody holds a lock that a person has made permanent, but plans would skip it for good.
     const lock = was_lock && Boolean(how.keepExpiry || how.ttl || how.lease);
     const mark = was_lock && !lock ? { lock: false } : {};
-    const index = is_revert ? await applyRevert(how, comment) : (await cairn.set(name, value, { ...asSetting(how), ...mark, comment })).index;
-    tell(is_revert ? "Version restored." : how.create ? "Value created." : "Value changed.", was_lock ? [] : [index]);
+    const text = is_revert ? "Version restored." : how.create ? "Value created." : "Value changed.";
+    const replaces = typeof how.index === "number" ? how.index : undefined;
+    const index = await writeWithUndo({ name, value, replaces, comment }, text, async () =>
+      is_revert ? applyRevert(how, comment) : (await cairn.set(name, value, { ...asSetting(how), ...mark, comment })).index,
+    );
     // The stream brings the new deadline.
     const expiry = is_revert ? how.expiry : how.keepExpiry ? (before ?? {}) : { lease: how.lease };
     const saved = { name, value, index, lock, ...expiryOf(expiry) };
@@ -352,12 +342,11 @@ export class ValueEdit {
     this.is_created = true;
   }
 
-  /** Whether it was deleted, whatever is there by now. */
-  async remove(): Promise<boolean> {
+  /** Deletes only `theirs`. Returns whether it was deleted. */
+  async remove(theirs: Value): Promise<boolean> {
     this.state.update({ busy: true });
     try {
-      const { name, clash, comment } = this.state.get();
-      await withLeader(() => deleteValue(name, undefined, !clash?.theirs?.lock, sentComment(comment)));
+      await withLeader(() => deleteValue(theirs.name, theirs.index, sentComment(this.state.get().comment)));
       return true;
     } catch (error) {
       await this.explain(error, "delete");
@@ -375,8 +364,9 @@ export class ValueEdit {
   }
 
   async readTheirs(wanted: Clash["wanted"]): Promise<void> {
+    const { name, clash } = this.state.get();
     try {
-      this.state.update({ clash: { wanted, theirs: await cairn.get(this.state.get().name), unread: null } });
+      this.state.update({ clash: { wanted, theirs: await cairn.get(name), unread: null, is_repeated: clash?.unread === null } });
     } catch (error) {
       this.state.update({ clash: { wanted, theirs: null, unread: problemText(error) } });
     }
@@ -396,6 +386,6 @@ export class ValueEdit {
   takeTheirs(theirs: Value): void {
     this.keepDiscarded();
     this.beginWith(theirs);
-    this.state.update({ unconfirmed: null, clash: null, note: null });
+    this.state.update({ comment: "", unconfirmed: null, clash: null, note: null });
   }
 }

@@ -15,7 +15,7 @@ import { useSettled } from "./settled";
 import { showPlace } from "./text_field";
 import { hasNewText, type ValueEdit } from "./value_edit";
 import { upload } from "./value_file";
-import { text_selector } from "./value_focus";
+import { keepFocusInValue, text_selector } from "./value_focus";
 import { Author } from "./value_history";
 import { Target } from "../parts/target";
 import "./content.css";
@@ -58,7 +58,7 @@ function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
 }
 
 /** One click must not lose a draft. */
-function Discarded({ edit }: { edit: ValueEdit }) {
+export function Discarded({ edit }: { edit: ValueEdit }) {
   const state = useStore(edit.state);
   const { length } = state.discarded;
   if (length === 0) return null;
@@ -132,12 +132,19 @@ function useCheckedSave(edit: ValueEdit, onSaved: Props["onSaved"]) {
   useEffect(() => () => (is_shown.current = false), []);
   const save = async () => {
     setDoubt(null);
-    if (await edit.save()) onSaved(edit.state.get().name);
+    const is_saved = await edit.save();
+    // The person may have opened another value meanwhile.
+    if (!is_shown.current) return;
+    const { name } = edit.state.get();
+    if (is_saved) onSaved(name);
+    if (is_saved || edit.prefix === null) keepFocusInValue(name);
   };
   const submit = async (): Promise<void> => {
     const state = edit.state.get();
     const { name, basis, bytes } = state;
     if (is_checking || state.busy || bytes === null) return;
+    // An untouched form for a new value goes on, and asks for a name.
+    if (!edit.is_dirty && edit.prefix === null) return;
     // A new TTL alone needs no check.
     if (basis && !hasNewText(state)) return save();
     setChecking(true);
@@ -204,6 +211,23 @@ function NameField({ edit }: { edit: ValueEdit }) {
   );
 }
 
+function oddityOf(name: string): string | null {
+  if (hasHiddenSpace(name)) return "has a space that is easy to miss";
+  if (name.includes("//")) return "has two slashes in a row, which make a folder without a name";
+  return name.startsWith("/") ? "starts with a slash, so it differs from the same name without one" : null;
+}
+
+/** Such names are valid, but usually typos. */
+function NameWarning({ name }: { name: string }) {
+  const oddity = oddityOf(name);
+  if (!oddity) return null;
+  return (
+    <p class="warn" role="status">
+      This name {oddity}: <span class="mono">{visibleName(name)}</span>
+    </p>
+  );
+}
+
 /** Why nothing can be saved. */
 function Refusal({ is_new }: { is_new: boolean }) {
   const grants = useGrants();
@@ -238,11 +262,7 @@ export function ValueForm({ edit, live, onSaved }: Props) {
       }}
     >
       {is_new && <NameField edit={edit} />}
-      {is_new && hasHiddenSpace(name) && (
-        <p class="warn" role="status">
-          This name has a space that is easy to miss: <span class="mono">{visibleName(name)}</span>
-        </p>
-      )}
+      {is_new && <NameWarning name={name} />}
       <Discarded edit={edit} />
       <Changed edit={edit} live={live} />
       {is_waiting && (

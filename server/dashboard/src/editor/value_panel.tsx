@@ -24,13 +24,15 @@ import { SidePanel } from "../parts/side_panel";
 import { useStore } from "../base/store";
 import { tell } from "../parts/toast";
 import { LockBadge, movedText } from "../parts/value_marks";
-import { restoreObstacle } from "./revival";
+import { useRead } from "../parts/use_read";
+import { RestoredExpiry } from "./restored_expiry";
+import { readPast, restoreObstacle } from "./revival";
 import { useRollOut } from "./roll_out";
 import { ValueEdit } from "./value_edit";
 import { useValueFeed } from "./value_feed";
 import { downloadValue } from "./value_file";
-import { useValueFocus } from "./value_focus";
-import { ValueForm } from "./value_form";
+import { keepFocusInValue, useValueFocus } from "./value_focus";
+import { Discarded, ValueForm } from "./value_form";
 import { Timeline, useVersions } from "./value_history";
 import type { NamedVersion } from "./versions";
 
@@ -45,8 +47,13 @@ function useDraftGuard(edit: ValueEdit) {
   // It may have been saved since this was drawn.
   useQuestionOnLeaving(edit.is_dirty, (go) => (edit.is_dirty ? setLeave({ go }) : go()));
   const close = () => (edit.is_dirty ? setLeave({ go: closeValue }) : closeValue());
+  const discard = () => {
+    // The editor offers the draft again when the value is next opened.
+    if (edit.prefix === null) edit.revert();
+    leave?.go();
+  };
   const question = leave && (
-    <Question title="Discard your changes?" action="Discard" onAct={leave.go} onKeep={() => setLeave(null)}>
+    <Question title="Discard your changes?" action="Discard" onAct={discard} onKeep={() => setLeave(null)}>
       Your changes have not been saved.
     </Question>
   );
@@ -64,7 +71,7 @@ function Clashes({ edit, onClose }: QuestionsProps) {
   if (!clash) return null;
   const force = async () => {
     if (clash.wanted === "save") await edit.overwrite();
-    else if (await edit.remove()) closeValue();
+    else if (clash.theirs && (await edit.remove(clash.theirs))) closeValue();
   };
   const takeTheirs = () => {
     if (clash.theirs) return edit.takeTheirs(clash.theirs);
@@ -142,11 +149,15 @@ function VersionView({ version, live, fixed: barred, edit }: VersionProps) {
   const restored = source?.value ?? null;
   const is_current = live?.index === version.index;
   const fixed = barred ?? (source ? restoreObstacle(source, live) : null);
+  const is_offered = restored !== null && !is_current && !fixed;
+  const past = useRead(is_offered, async () => (source && is_offered ? readPast(source) : null));
   const restore = async () => {
     if (source && restored !== null && (await edit.restore(restored, source, live))) openValue(name);
+    keepFocusInValue(name);
   };
   return (
     <div class="version">
+      {!live && <Discarded edit={edit} />}
       <p class="note">
         <b>{movedText(version) || version.kind}</b> {moment(version.time, serverNow())}
         {version.by && ` by ${version.by}`} · index {version.index}
@@ -168,14 +179,15 @@ function VersionView({ version, live, fixed: barred, edit }: VersionProps) {
             type="button"
             class="primary"
             title={fixed ?? undefined}
-            disabled={busy || fixed !== null || !isCommentValid(comment)}
+            disabled={busy || fixed !== null || past.result === undefined || !isCommentValid(comment)}
             onClick={() => void restore()}
           >
             Restore
           </button>
         )}
       </div>
-      {restored !== null && !is_current && !fixed && <CommentField typed={comment} onType={(text) => edit.state.update({ comment: text })} />}
+      {is_offered && <RestoredExpiry past={past} live={live} />}
+      {is_offered && <CommentField typed={comment} onType={(text) => edit.state.update({ comment: text })} />}
       {fixed && !is_current && <p class="note">{fixed}</p>}
       {note?.bad && (
         <p class="bad" role="status">
@@ -209,10 +221,10 @@ function Facts({ value, comment }: { value: Value; comment: string | undefined }
 function Name({ name }: { name: string }) {
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
   return (
-    <>
-      <span class="folder">{visibleName(folder)}</span>
-      {visibleName(name.slice(folder.length))}
-    </>
+    <span class="value-title">
+      <span class="folder cut">{visibleName(folder)}</span>
+      <span class="cut">{visibleName(name.slice(folder.length))}</span>
+    </span>
   );
 }
 
@@ -277,7 +289,7 @@ function OpenValue({ name, version: wanted, takes_focus, useActions, live, failu
           {failure} What you see may be out of date.
         </p>
       )}
-      <div class="panel-body beside">
+      <div class="panel-body beside" tabIndex={-1}>
         {version ? (
           <VersionView key={version.index} {...{ history, version, live, fixed, edit }} />
         ) : shown !== null && history.loading ? (
