@@ -27,12 +27,16 @@ export interface Selection {
   only: string;
   /** Only locks, or only other values. The node can't select by this mark, so the page drops the rest. */
   lock?: boolean;
+  /** Also the values that clients wait for. `only` misses those that have neither a TTL nor a lease. */
+  awaited?: boolean;
 }
 
 const first_rows = 200;
 const page_rows = 1000;
 /** Beyond those in sight, for new ones. */
 const spare_rows = 8;
+/** Each takes a request of its own. */
+const awaited_rows_max = 20;
 const interval_ms = 1000;
 const waiters_interval_ms = 2000;
 const tick_ms = 100;
@@ -153,14 +157,16 @@ export class LocksModel {
   private async pollWaiters(signal: AbortSignal): Promise<number> {
     const { rows } = this.state.get();
     const { first, room } = this.sight;
-    const last = rows[Math.min(first + room + spare_rows, rows.length - 1)]?.name;
-    if (last === undefined || performance.now() < this.waiters_due_at_ms) return tick_ms;
+    const last = rows[first + room + spare_rows]?.name;
+    if ((rows.length === 0 && !this.selection.awaited) || performance.now() < this.waiters_due_at_ms) return tick_ms;
     this.waiters_due_at_ms = Infinity;
     const after = rows[first - spare_rows - 1]?.name;
     const { counts, bytes } = await readWaiters({ prefix: this.prefix, after, last }, signal);
     const wait_ms = this.waiters_pace.waitAfter(bytes, waiters_interval_ms);
     this.waiters_due_at_ms = Math.min(this.waiters_due_at_ms, performance.now() + wait_ms);
+    const known = this.waiters.get();
     this.waiters.set(counts);
+    if (this.selection.awaited && [...counts.keys()].some((name) => !known.has(name) && this.find(name) < 0)) this.hurry();
     return tick_ms;
   }
 
@@ -197,6 +203,19 @@ export class LocksModel {
     return lock === undefined ? values : values.filter((value) => Boolean(value.lock) === lock);
   }
 
+  /** Adds the values in the page's range that clients wait for. */
+  private async addAwaited(page: Page, after: string, signal: AbortSignal): Promise<void> {
+    const listed = new Set(page.values.map(({ name }) => name));
+    const isInRange = (name: string) => binaryOf(name) > binaryOf(after) && (page.next === undefined || binaryOf(name) <= binaryOf(page.next));
+    const names = [...this.waiters.get().keys()].filter((name) => !listed.has(name) && isInRange(name) && containsWords(this.search, name, ""));
+    for (const name of names.slice(0, awaited_rows_max)) {
+      const { values: [value], bytes } = await readPage({ prefix: name, limit: 1, details: "true" }, signal);
+      page.bytes += bytes;
+      if (value?.name === name) page.values.push(value);
+    }
+    if (names.length > 0) page.values.sort((a, b) => (binaryOf(a.name) < binaryOf(b.name) ? -1 : 1));
+  }
+
   /** False, and takes nothing, unless the page has just the rows from `first` on, with their indexes. */
   private takeRenewals(first: number, { values, next }: Page): boolean {
     const { rows, status } = this.state.get();
@@ -221,6 +240,8 @@ export class LocksModel {
     page.values = this.selected(page);
     // What the node can't search for is compared here, with the names.
     if (nodeSearch(search) !== search) page.values = page.values.filter(({ name }) => containsWords(search, name, ""));
+    const dropped = received - page.values.length;
+    if (this.selection.awaited) await this.addAwaited(page, after, signal);
     const { rows: before, next } = this.state.get();
     const read = page.values.map(lockRowOf).map((row) => {
       const old = keys_only ? this.at(this.find(row.name)) : undefined;
@@ -235,6 +256,6 @@ export class LocksModel {
     const is_within = page.next !== undefined && (next === null || binaryOf(page.next) < binaryOf(next));
     this.places = etcdPlaces(rows);
     this.state.set({ rows, next: is_within ? next : (page.next ?? null), status: "read", failure: "", waiting });
-    return { ...page, dropped: received - page.values.length };
+    return { ...page, dropped };
   }
 }

@@ -34,7 +34,7 @@ const columns: Column[] = [
 ];
 
 const any_kind = "expiring,leases,tied";
-const locks_kind = { only: "", label: "Locks", selection: { only: any_kind, lock: true } };
+const locks_kind = { only: "", label: "Locks", selection: { only: any_kind, lock: true, awaited: true } };
 
 /** `only` is the choice in the page's address. */
 const kinds: { only: string; label: string; selection: Selection }[] = [
@@ -42,7 +42,7 @@ const kinds: { only: string; label: string; selection: Selection }[] = [
   { only: "settings", label: "Settings", selection: { only: "expiring,tied", lock: false } },
   { only: "leases", label: "Leases", selection: { only: "leases" } },
   { only: "tied", label: "Tied", selection: { only: "tied" } },
-  { only: "all", label: "All", selection: { only: any_kind } },
+  { only: "all", label: "All", selection: { only: any_kind, awaited: true } },
 ];
 
 function LeaseCountdown({ lease }: { lease: string }) {

@@ -20,7 +20,8 @@ interface WaitersPage {
 interface NameRange {
   prefix: string;
   after?: string;
-  last: string;
+  /** Missing: up to the end. */
+  last?: string;
 }
 
 const pages_max = 10;
@@ -36,7 +37,7 @@ export async function readWaiters({ prefix, after, last }: NameRange, signal: Ab
       bytes += header_bytes + JSON.stringify(page).length;
       for (const each of page.waiters) counts.set(each.name, each.count);
       after = page.next;
-      if (after === undefined || binaryOf(after) >= binaryOf(last)) break;
+      if (after === undefined || (last !== undefined && binaryOf(after) >= binaryOf(last))) break;
     }
   } catch {
     bytes += header_bytes;
