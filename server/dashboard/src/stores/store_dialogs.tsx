@@ -1,12 +1,14 @@
 // Creates a store, changes its quota, and deletes it.
 import { useState } from "preact/hooks";
 import { a_store_name } from "cairn-client/arguments";
+import { hasReason } from "cairn-client/error";
 import type { StoreInfo } from "cairn-client/stores";
 import { sizeText } from "../base/bytes";
 import { counted } from "../base/format";
 import { cairn } from "../connection/connection";
 import { Confirm } from "../parts/dialog";
 import { parseSize } from "../tokens/grant_drafts";
+import { all_stores, loadStores } from "./all_stores";
 
 interface Props {
   store: StoreInfo;
@@ -84,11 +86,20 @@ export function QuotaDialog({ store: { name, bytes, maxBytes }, onClose }: Props
   );
 }
 
-export function DeleteStoreDialog({ store: { name, values }, onClose }: Props) {
+export function DeleteStoreDialog({ store, onClose }: Props) {
+  const { name } = store;
+  const [values, setValues] = useState(store.values);
   const [typed, setTyped] = useState("");
   const remove = async () => {
-    // A store that was shown as empty is kept if it has got values since.
-    await cairn.deleteStore(name, { force: values > 0 });
+    try {
+      // A store that was shown as empty is kept if it has got values since.
+      await cairn.deleteStore(name, { force: values > 0 });
+    } catch (error) {
+      if (!hasReason(error, "store_not_empty")) throw error;
+      await loadStores();
+      setValues(all_stores.get().stores.find((each) => each.name === name)?.values ?? 0);
+      throw new Error("The store is no longer empty, so it was kept. To delete it with its values, click Delete again.");
+    }
     return "Store deleted.";
   };
   return (

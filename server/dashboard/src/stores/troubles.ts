@@ -49,6 +49,13 @@ const troubles: Trouble[] = [
     step: spaceStep,
   },
   {
+    label: "over quota",
+    severity: "outage",
+    effect: "Values take more than the limit, so writes that add data fail. Reads and deletes still work.",
+    applies: (store) => !store.full && !store.suspended && usedShare(store) > 1,
+    step: spaceStep,
+  },
+  {
     label: "damaged",
     kind: "store_damaged",
     severity: "warning",
@@ -60,7 +67,7 @@ const troubles: Trouble[] = [
     label: "nearly full",
     severity: "warning",
     effect: `Values take at least ${percentText(nearly_full_share)} of the limit. At the limit, writes that add data fail.`,
-    applies: (store) => !store.full && !store.suspended && usedShare(store) >= nearly_full_share,
+    applies: (store) => !store.full && !store.suspended && usedShare(store) >= nearly_full_share && usedShare(store) <= 1,
     step: spaceStep,
   },
   {
@@ -96,8 +103,8 @@ const named_max = 5;
 /** Returns one incident for each kind of trouble. */
 export function findStoreTroubles(stores: readonly ListedStore[], cluster: Cluster): Incident[] {
   const found = troubles.flatMap(({ label, severity, effect, applies, step }): Incident[] => {
-    // The page has newer figures of its own store, and reports these two from them.
-    const skipped = label === "no leader" || label === "nearly full" ? (cluster.store ?? "default") : "";
+    // The page has newer figures of its own store, and reports these from them.
+    const skipped = ["no leader", "nearly full", "over quota"].includes(label) ? (cluster.store ?? "default") : "";
     const names = stores.filter((store) => store.name !== skipped && applies(store)).map(({ name }) => name);
     if (names.length === 0) return [];
     const named = names.slice(0, named_max);
