@@ -94,16 +94,16 @@ function ClientRow({ client, has_namesake, stores }: TableProps & { client: Clie
         {client.token === null ? <Unnamed id={client.id} /> : visibleName(client.token)}
         {has_namesake && <span class="note mono"> {client.id}</span>}
       </th>
-      {stores && <td class="words">{client.store ?? "default"}</td>}
-      <td class="mono words">{client.addresses.join(", ") || "–"}</td>
-      <td>{count(client.reads)}</td>
-      <td>{count(client.writes)}</td>
-      <td class={client.refused > 0 ? "refused" : ""}>{count(client.refused)}</td>
-      <td>{sizeText(client.bytes_in)}</td>
-      <td>{sizeText(client.bytes_out)}</td>
-      <td>{count(client.connections)}</td>
-      <td>{count(client.watches)}</td>
-      <td>{sizeText(client.memory_bytes)}</td>
+      {stores && <td data-label="Store" class="words">{client.store ?? "default"}</td>}
+      <td data-label="Addresses" class="mono words">{client.addresses.join(", ") || "–"}</td>
+      <td data-label="Reads">{count(client.reads)}</td>
+      <td data-label="Writes">{count(client.writes)}</td>
+      <td data-label="Refused" class={client.refused > 0 ? "refused" : ""}>{count(client.refused)}</td>
+      <td data-label="In">{sizeText(client.bytes_in)}</td>
+      <td data-label="Out">{sizeText(client.bytes_out)}</td>
+      <td data-label="Connections">{count(client.connections)}</td>
+      <td data-label="Watches">{count(client.watches)}</td>
+      <td data-label="Memory">{sizeText(client.memory_bytes)}</td>
     </tr>
   );
 }
