@@ -162,6 +162,7 @@ scenario("a snapshot, a backup and a member removed", async (browser) => {
   await page.getByRole("button", { name: "Download", exact: true }).click();
   const download = await downloading;
   good((await readFile(await download.path())).includes("in the backup"), "the value is in the file");
+  await page.getByRole("dialog", { name: "Confirm the backup" }).getByRole("button", { name: "Cancel" }).click();
 
   const { leader } = await clusterOf(cluster.base);
   const gone = cluster.ids.find((id) => id !== leader && id !== cluster.ids[0]);

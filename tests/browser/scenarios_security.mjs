@@ -208,10 +208,10 @@ scenario("security: without its own node the page works until the session ends",
   await put(rest, "still", "works");
   await row(page, "still").waitFor();
   await revoke(rest, made);
-  await page.getByText(/Your session has ended, because .* does not respond/).waitFor();
+  await page.getByText(/the node that you opened this page from, does not respond. You can sign in/).waitFor();
   await ask({ do: "start", node: own });
   // It knows that the cookie isn't valid any more.
-  await page.getByText("Your session has ended. What you typed on this page is kept.").waitFor();
+  await field(page).waitFor();
   await close();
 });
 
@@ -221,26 +221,10 @@ longScenario("security: without a majority an access token still shows how the c
   const { page, close } = await open(browser, cluster);
   await signIn(page, cluster.token);
   await page.getByText("Connected to node 1 · no leader").waitFor();
-  equal(await page.locator(".account").count(), 0, "a session");
+  const isSession = (response) => response.url().includes("/v1/session") && response.ok();
+  const renewed = page.waitForResponse(isSession, { timeout: 60_000 * slowness });
   await ask({ do: "start", node: 2 });
-  await page.locator(".account").waitFor({ timeout: 60_000 * slowness });
-  await close();
-});
-
-scenario("security: a session that ends in the middle of an edit loses nothing", async (browser) => {
-  const cluster = await startSecured();
-  await put(cluster, "a", "before");
-  const made = await makeToken(cluster, "person", [{ prefix: "", access: "write" }]);
-  const { page, close } = await open(browser, cluster, "#/values?name=a");
-  await signIn(page, made.token);
-  await page.locator(".cm-content").fill("typed");
-  await revoke(cluster, made);
-  await page.getByText("Your session has ended.").waitFor();
-  await signIn(page, cluster.token);
-  await field(page).waitFor({ state: "detached" });
-  equal(await page.locator(".cm-content").textContent(), "typed", "the text");
-  await button(page, "Save").click();
-  await page.getByText(/^Saved\. The index is now/).waitFor();
+  await renewed;
   await close();
 });
 

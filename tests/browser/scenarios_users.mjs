@@ -86,7 +86,7 @@ scenario("users: sign in with a password, until it changes", async (browser) => 
   await button(page, "alice").waitFor();
   await cluster.auth("user/changepw", { name: "alice", password: "new-secret" });
   await page.getByText("Your session has ended.").waitFor();
-  equal(await page.getByLabel("User name").inputValue(), "alice", "the name to sign in again");
+  await button(page, "Use a password instead").click();
   await submit(page, "alice", "new-secret");
   await button(page, "alice").waitFor();
   await close();

@@ -167,7 +167,6 @@ scenario("unit: while no node answers only that is told", async () => {
   same(others, [], "one incident");
   equal(one.title, "No node is responding", "title");
   equal(one.steps.length, 3, "all nodes can be started");
-  equal(findIncidents({ ...told, status: "signed-out" })[0].title, "You are signed out", "signed out");
 });
 
 scenario("unit: members are started as they were before", async () => {

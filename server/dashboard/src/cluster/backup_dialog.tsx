@@ -2,7 +2,8 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { withToken } from "cairn-client/attempt";
 import { inStore } from "cairn-client/requests";
-import type { Cluster } from "../connection/api";
+import { confirmBackupRequest, type Cluster } from "../connection/api";
+import { ageMs } from "../connection/clock";
 import { isNodeReady, obstacleOf } from "../connection/problems";
 import { sizeText } from "../base/bytes";
 import { useFrozen, type Common } from "./cluster_actions";
@@ -17,7 +18,34 @@ import { fileStem } from "../parts/target";
 
 const path = "/v1/cluster/backup";
 
-export function BackupDialog({ base, cluster, onClose }: Common) {
+interface Downloaded {
+  founding_id: string;
+  began_ms: number;
+}
+
+/** The page can't see whether the browser has kept the file, so the person confirms it. */
+function ConfirmBackup({ founding_id, began_ms, onClose }: Downloaded & Pick<Common, "onClose">) {
+  const confirm = async () => {
+    await cairn.request(confirmBackupRequest(founding_id, ageMs(began_ms)));
+    return "Backup confirmed.";
+  };
+  return (
+    <Confirm title="Confirm the backup" action="I have stored the file" run={confirm} onClose={onClose}>
+      <p>Confirm the backup once the whole file is in a safe place. Only then do the list of stores and the backup alerts count it.</p>
+    </Confirm>
+  );
+}
+
+export function BackupDialog(props: Common) {
+  const [downloaded, setDownloaded] = useState<Downloaded | null>(null);
+  // The first dialog closes after its success, when this is set.
+  const finished = useRef<Downloaded | null>(null);
+  if (downloaded) return <ConfirmBackup {...downloaded} onClose={props.onClose} />;
+  const next = () => (finished.current ? setDownloaded(finished.current) : props.onClose());
+  return <DownloadBackup {...props} onClose={next} onDownloaded={(done) => (finished.current = done)} />;
+}
+
+function DownloadBackup({ base, cluster, onClose, onDownloaded }: Common & { onDownloaded(done: Downloaded): void }) {
   const asked = useFrozen({ base, node: cluster.node });
   const { store } = cluster;
   const manages_cluster = useManagesCluster();
@@ -48,14 +76,14 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
       setSaved("");
     }
   };
+  const run = async () => {
+    const began_ms = Date.now();
+    const text = await (session.get().status === "open" ? openLink() : save());
+    if (cluster.founding_id) onDownloaded({ founding_id: cluster.founding_id, began_ms });
+    return text;
+  };
   return (
-    <Confirm
-      title="Download backup"
-      action="Download"
-      leaderless
-      onClose={onClose}
-      run={() => (session.get().status === "open" ? openLink() : save())}
-    >
+    <Confirm title="Download backup" action="Download" leaderless onClose={onClose} run={run}>
       <p>
         Node {asked.node} sends all current values in one file. Protect the file as you protect the values.{" "}
         {store ? "To restore it" : "To start a new cluster from it"}, run{" "}

@@ -3,20 +3,24 @@ import { useState } from "preact/hooks";
 import {
   addMemberRequest,
   leaderRequest,
+  memberBase,
   removeMemberRequest,
   snapshotRequest,
   type Cluster,
   type Member,
 } from "../connection/api";
-import { startLine } from "../connection/commands";
-import { cairn } from "../connection/connection";
+import { home_base } from "../base/home";
+import { freeHttpAddress, startLine } from "../connection/commands";
+import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
 import { count, counted } from "../base/format";
 import { Command } from "../parts/command";
-import { isSilent, neverStarted, quorumOf } from "../connection/members";
+import { isSilent, neverStarted, quorumOf, type Quorum } from "../connection/members";
 import { session } from "../connection/session";
+import { useStore } from "../base/store";
+import { in_sync_max, lagOf } from "./lag";
 
 export interface Common {
   base: string;
@@ -56,15 +60,25 @@ export function LeadDialog({ base, cluster, member, onClose }: Common & { member
   );
 }
 
+function quorumWithout(cluster: Cluster, without: number): Quorum {
+  const left = cluster.members.filter(({ id }) => id !== without);
+  return quorumOf(left, left.filter((other) => other.id !== cluster.node && isSilent(other)));
+}
+
 /** How many voters remain without that member, and how many of them may fail. Pure. */
 export function votersLeftText(cluster: Cluster, without: number): string {
-  const left = cluster.members.filter(({ id }) => id !== without);
-  const silent = left.filter((other) => other.id !== cluster.node && isSilent(other));
-  const { voters, up, needed } = quorumOf(left, silent);
-  const remain = `${counted(voters, "voter")} will remain${up < voters ? ` (${voters - up} unreachable)` : ""}`;
+  const { voters, up, needed } = quorumWithout(cluster, without);
+  const remain = `${counted(voters, "voter")} ${up < needed ? "would" : "will"} remain${up < voters ? ` (${voters - up} unreachable)` : ""}`;
   const failures = up === needed ? "no more failures" : counted(up - needed, "more failure");
-  const outlook = up < needed ? "writes will fail" : `the cluster will tolerate ${failures}`;
+  const outlook = up < needed ? "you can't remove it now. Start the others first" : `the cluster will tolerate ${failures}`;
   return `${remain}. Writes need ${needed}, so ${outlook}.`;
+}
+
+/** Where the page must go if `member` served it: the others allow only the origins of members. */
+function successorOf(member: Member, { members }: Cluster): string | undefined {
+  if (!member.http || memberBase(member.http) !== home_base) return undefined;
+  const http = members.find((other) => other.id !== member.id && other.http && !isSilent(other))?.http;
+  return http && memberBase(http);
 }
 
 export function RemoveDialog({ base, cluster, member, onClose }: Common & { member: Member }) {
@@ -75,18 +89,12 @@ export function RemoveDialog({ base, cluster, member, onClose }: Common & { memb
   const is_voter = member.role === "voter";
   const last = is_voter && !told.members.some((other) => other.role === "voter" && other.id !== member.id);
   const silent = member.id !== told.node && isSilent(told.members.find((other) => other.id === member.id) ?? member);
-  if (last) {
+  const { up, needed } = quorumWithout(told, member.id);
+  const successor = successorOf(member, told);
+  if (is_voter && up < needed) {
     return (
-      <Confirm
-        title={`Remove node ${member.id}?`}
-        action="Remove"
-        scope="cluster"
-        dangerous
-        disabled
-        onClose={onClose}
-        run={async () => ""}
-      >
-        <p>Node {member.id} is the last voter and cannot be removed.</p>
+      <Confirm title={`Remove node ${member.id}?`} action="Remove" scope="cluster" dangerous disabled onClose={onClose} run={async () => ""}>
+        <p>{last ? `Node ${member.id} is the last voter and cannot be removed.` : votersLeftText(told, member.id)}</p>
       </Confirm>
     );
   }
@@ -100,6 +108,7 @@ export function RemoveDialog({ base, cluster, member, onClose }: Common & { memb
       run={async () => {
         setDoneWith(cluster);
         await cairn.request(request);
+        if (successor) location.replace(`${successor}/${location.hash}`);
         return `Node ${member.id} is no longer a member.`;
       }}
     >
@@ -110,6 +119,11 @@ export function RemoveDialog({ base, cluster, member, onClose }: Common & { memb
         You cannot use its id again. {is_voter && votersLeftText(told, member.id)}
         {member.id === told.leader && " It is the leader, so it transfers leadership first."}
       </p>
+      {successor && (
+        <p class="warn">
+          This page comes from node {member.id}, so it then opens {new URL(successor).host}. You may have to sign in there.
+        </p>
+      )}
       <CopyButton text={() => curlLine(base, request, true)} />
     </Confirm>
   );
@@ -124,7 +138,9 @@ export function memberProblem(id: string, raft: string): string | null {
 }
 
 /** How far a member is that was just added. */
-function Joining({ id, member, start }: { id: string; member: Member | undefined; start: string }) {
+function Joining({ id, cluster, start }: { id: string; cluster: Cluster; start: string }) {
+  const member = cluster.members.find((each) => String(each.id) === id);
+  const { views } = useStore(connection);
   if (!member || neverStarted(member)) {
     return (
       <>
@@ -135,10 +151,12 @@ function Joining({ id, member, start }: { id: string; member: Member | undefined
       </>
     );
   }
-  const behind = member.lag ? `, ${count(member.lag)} log entries to go` : "";
+  const lag = lagOf(member.id, cluster, views);
+  const copying = `It copies the data${lag ? `, ${count(lag)} log entries to go` : ""}.`;
+  const progress = member.role === "voter" ? "It has the data, and votes." : lag !== undefined && lag <= in_sync_max ? "It has the data." : copying;
   return (
     <p role="status">
-      <span class="dot live" aria-hidden="true" /> Node {id} has started. It copies the data{behind}.
+      <span class="dot live" aria-hidden="true" /> Node {id} has started. {progress}
     </p>
   );
 }
@@ -181,7 +199,7 @@ export function AddDialog({ base, cluster, onClose }: Common) {
   const wrong = memberProblem(id, raft);
   const request = () => addMemberRequest(id, raft, learner);
   const join = asked.cluster.members.find((member) => member.id === asked.cluster.node)?.http ?? location.host;
-  const start = startLine(id, raft, http, join, session.get().status !== "open");
+  const start = startLine(id, raft, http || freeHttpAddress(raft, join, asked.cluster.members), join, session.get().status !== "open");
   return (
     <Confirm
       title="Add member"
@@ -191,13 +209,14 @@ export function AddDialog({ base, cluster, onClose }: Common) {
       onClose={onClose}
       run={async () => {
         if (wrong) throw new Error(wrong);
+        const was_member = cluster.members.some((member) => String(member.id) === id);
         await cairn.request(request());
         setAdded(true);
-        return `Node ${id} was added.`;
+        return `Node ${id} ${was_member ? "is already a member" : "was added"}.`;
       }}
     >
       {added ? (
-        <Joining id={id} member={cluster.members.find((member) => String(member.id) === id)} start={start} />
+        <Joining id={id} cluster={cluster} start={start} />
       ) : (
         <>
           <p>

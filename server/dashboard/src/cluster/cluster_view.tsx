@@ -16,7 +16,7 @@ import { quorumOf, silentMembers } from "../connection/members";
 import { lazyView } from "../parts/lazy_view";
 import { Menu } from "../parts/menu";
 import { usePresent } from "./present";
-import { mayAdminister } from "../connection/rights";
+import { mayAdminister, mayBackUp } from "../connection/rights";
 import { useGrants, useManagesCluster } from "../connection/session";
 import { StoragePanel } from "./storage_panel";
 import { UpgradeNotice } from "./upgrade_notice";
@@ -56,6 +56,7 @@ interface HeadlineProps {
 function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlineProps) {
   const is_old = old_since_ms !== null;
   const manages_cluster = useManagesCluster();
+  const may_back_up = mayBackUp(useGrants());
   const { bytes = 0, maxBytes } = storeUsage(cluster) ?? {};
   const { voters, up, needed } = quorumOf(cluster.members, silent);
   return (
@@ -69,19 +70,17 @@ function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlinePro
         </span>
       </p>
       <span class="spacer" />
-      {managed && (
-        <>
-          {manages_cluster && (
-            <button type="button" class="quiet" onClick={() => onAsk({ what: "add" })}>
-              Add member…
-            </button>
-          )}
-          <button type="button" class="quiet" onClick={() => onAsk({ what: "backup" })}>
-            Download backup…
-          </button>
-          <Menu label="More actions" items={[{ label: "Take snapshot…", onSelect: () => onAsk({ what: "snapshot" }) }]} />
-        </>
+      {manages_cluster && (
+        <button type="button" class="quiet" onClick={() => onAsk({ what: "add" })}>
+          Add member…
+        </button>
       )}
+      {may_back_up && (
+        <button type="button" class="quiet" onClick={() => onAsk({ what: "backup" })}>
+          Download backup…
+        </button>
+      )}
+      {managed && <Menu label="More actions" items={[{ label: "Take snapshot…", onSelect: () => onAsk({ what: "snapshot" }) }]} />}
     </div>
   );
 }

@@ -1,8 +1,8 @@
 // What changed in the cluster while this page was open: leaders, terms, members that came, went, or fell silent. The nodes
 // add the elections and restarts that they saw before.
-import type { Cluster } from "../connection/api";
+import type { Cluster, Member } from "../connection/api";
 import { connection } from "../connection/connection";
-import { isSilent } from "../connection/members";
+import { isSilent, neverStarted } from "../connection/members";
 import { Store } from "../base/store";
 import type { Recent } from "./chart_points";
 
@@ -16,9 +16,17 @@ const kept = 200;
 
 export const changes = new Store<Change[]>([]);
 
+const isSilentFor = ({ node }: Cluster, member: Member) => member.id !== node && isSilent(member);
+
 /** The differences between two looks at the cluster, in words. Pure. */
 export function differences(before: Cluster, after: Cluster): { text: string; bad: boolean }[] {
-  const list: { text: string; bad: boolean }[] = [];
+  // A failure comes first, because it is the cause of an election in the same look.
+  const list = after.members.flatMap((member) => {
+    const was = before.members.find(({ id }) => id === member.id);
+    const is_silent = isSilentFor(after, member);
+    if (!was || is_silent === isSilentFor(before, was) || (neverStarted(was) && was.role === "learner")) return [];
+    return [{ text: `Node ${member.id} ${is_silent ? "is unreachable" : "is reachable again"}`, bad: is_silent }];
+  });
   if (after.term > before.term) list.push({ text: `Election: term ${after.term}`, bad: false });
   if (after.leader !== before.leader) {
     list.push(
@@ -33,12 +41,6 @@ export function differences(before: Cluster, after: Cluster): { text: string; ba
     old.delete(member.id);
     if (!was) list.push({ text: `Node ${member.id} was added as a ${member.role}`, bad: false });
     else if (was.role !== member.role) list.push({ text: `Node ${member.id} is now a ${member.role}`, bad: false });
-    if (was && before.node === after.node && before.leader === after.leader) {
-      const now_silent = isSilent(member);
-      if (now_silent !== isSilent(was)) {
-        list.push({ text: `Node ${member.id} ${now_silent ? "is unreachable" : "is reachable again"}`, bad: now_silent });
-      }
-    }
   }
   for (const id of old.keys()) list.push({ text: `Node ${id} was removed`, bad: false });
   return list;

@@ -19,6 +19,7 @@ export interface Situation extends Pick<ConnectionState, "status" | "refusal" | 
   nodes: ReadonlyMap<number, NodeFigures>;
   /** Only the cluster's administrators know them. */
   stores?: readonly ListedStore[];
+  refusing?: ConnectionState["refusing"];
   /** Requests need an access token. */
   with_token: boolean;
 }
@@ -173,17 +174,18 @@ function findFullStore({ cluster }: Told): Incident[] {
 }
 
 /** While no node answers this page, what it knew before isn't news. */
-function findUnanswered({ status, refusal, cluster, answered_at_ms, with_token }: Situation): Incident | null {
+function findUnanswered({ status, refusal, refusing = [], cluster, answered_at_ms, with_token }: Situation): Incident | null {
   const old = cluster ? "This page shows the last known state." : "";
   const since_ms = cluster ? answered_at_ms : undefined;
-  if (status === "signed-out" && cluster) {
-    return { severity: "warning", title: "You are signed out", since_ms, effect: old, steps: [] };
-  }
   if (status === "connecting" && cluster) {
     const title = `Node ${cluster.node} does not respond`;
     return { severity: "warning", title, since_ms, effect: "Trying the others…", steps: [] };
   }
   if (status !== "lost") return null;
+  if (refusing.length > 0) {
+    const effect = `${old} Its own node is gone, and its address belongs to no member and isn't in --allowed-origin.`.trim();
+    return { severity: "warning", title: "The other nodes don't accept this page", since_ms, effect, steps: [] };
+  }
   const voters = cluster?.members.filter(({ role }) => role === "voter") ?? [];
   return {
     severity: "outage",

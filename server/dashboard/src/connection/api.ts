@@ -37,6 +37,8 @@ export interface Member {
 export interface Cluster {
   cluster_id: string;
   cluster_name?: string;
+  /** Identifies the store's data in the confirmation of a backup. */
+  founding_id?: string;
   max_value_bytes?: number;
   /** Of one transaction. */
   max_operations: number;
@@ -121,6 +123,11 @@ export function removeMemberRequest(id: number): Request {
 
 export function snapshotRequest(): Request {
   return { method: "POST", path: "/v1/cluster/snapshot" };
+}
+
+/** `age_ms` is the time since the download began. */
+export function confirmBackupRequest(founding_id: string, age_ms: number): Request {
+  return jsonRequest("POST", "/v1/cluster/backup/confirm", { ages_ms: { [founding_id]: Math.round(age_ms) } });
 }
 
 export function tokensRequest(): Request {

@@ -25,14 +25,19 @@ function protection(raft: string, with_tls: boolean, with_token: boolean): strin
   return [...(with_tls ? tls_words : open), ...(with_token ? ["--admin-token-file", "FILE"] : [])];
 }
 
-/**
- * The command that starts a new member; `http` empty: the Raft address's host with the port of `join`. `with_token`: the
- * cluster requires one.
- */
+/** An HTTP address for a new member: the host of `raft`, and the first port from that of `join` on that no member uses. */
+export function freeHttpAddress(raft: string, join: string, members: readonly Member[]): string {
+  const plain = (address: string) => address.replace(/^https?:\/\//, "").replace(/^localhost:/, "127.0.0.1:");
+  const taken = [raft, join, ...members.flatMap((member) => [member.raft, member.http ?? ""])].map(plain);
+  const host = hostOf(raft) || "HOST";
+  let port = Number(/:(\d+)$/.exec(join)?.[1] ?? "8080");
+  while (taken.includes(plain(`${host}:${port}`))) port += 1;
+  return `${host}:${port}`;
+}
+
+/** The command that starts a new member. `with_token`: the cluster requires one. */
 export function startLine(id: string, raft: string, http: string, join: string, with_token = false): string {
-  const port = /:(\d+)$/.exec(join)?.[1] ?? "8080";
-  const own_http = http || `${hostOf(raft) || "HOST"}:${port}`;
-  const words = ["cairn", "serve", "--id", id, "--data-dir", `cairn-${id}`, "--http", own_http];
+  const words = ["cairn", "serve", "--id", id, "--data-dir", `cairn-${id}`, "--http", http];
   words.push("--raft", raft || "HOST:7080", "--join", join);
   words.push(...protection(raft, join.startsWith("https://"), with_token));
   return words.map(shellWord).join(" ");
@@ -42,7 +47,7 @@ export function startLine(id: string, raft: string, http: string, join: string, 
 function founderLine({ id, raft }: Member, cluster: Cluster, with_token: boolean): string {
   const founders = cluster.members.filter(({ role }) => role === "voter").map((member) => `${member.id}=${member.raft}`);
   const with_tls = cluster.members.some(({ http }) => http?.startsWith("https://"));
-  const words = ["cairn", "serve", "--id", String(id), "--data-dir", `cairn-${id}`, "--http", `${hostOf(raft)}:8080`];
+  const words = ["cairn", "serve", "--id", String(id), "--data-dir", `cairn-${id}`, "--http", freeHttpAddress(raft, "", cluster.members)];
   words.push("--raft", raft, "--initial-cluster", founders.join(), ...protection(raft, with_tls, with_token));
   return words.map(shellWord).join(" ");
 }
@@ -51,7 +56,7 @@ function firstStart(member: Member, cluster: Cluster, with_token: boolean): Step
   const text = `Start node ${member.id} on its server:`;
   if (member.role === "voter") return { text, command: founderLine(member, cluster, with_token) };
   const join = cluster.members.find(({ id }) => id === cluster.node)?.http ?? "HOST:8080";
-  return { text, command: startLine(String(member.id), member.raft, "", join, with_token) };
+  return { text, command: startLine(String(member.id), member.raft, freeHttpAddress(member.raft, join, cluster.members), join, with_token) };
 }
 
 /** As the Debian package has it; on the machine of the person it can be anywhere. */

@@ -26,6 +26,8 @@ export interface ConnectionState {
   status: "connecting" | "connected" | "lost" | "signed-out";
   /** lost: what a node answered instead; empty: none did. */
   refusal: string;
+  /** lost: the members that run, but don't allow this page's origin. */
+  refusing: readonly string[];
   /** As the node in use, or the last one that answered, had it. */
   cluster: Cluster | null;
   answered_at_ms: number;
@@ -52,6 +54,7 @@ export const connection = new Store<ConnectionState>({
   base: home_base,
   status: "connecting",
   refusal: "",
+  refusing: [],
   cluster: null,
   answered_at_ms: 0,
   views: new Map(),
@@ -137,6 +140,18 @@ function loadMembers(): string[] {
 /** Addresses to try: the one in use, the page's own, then every member that was ever heard of. */
 let known: string[] = [home_base, ...loadMembers()];
 
+/** The addresses of the members, except the one that served this page. */
+export function otherBases(): string[] {
+  return known.filter((base) => base !== home_base);
+}
+
+/** To a script, a node that refuses its origin looks like a node that is down, except in a request without CORS. */
+async function findRefusing(): Promise<void> {
+  const probe = (base: string) =>
+    fetchThere(`${base}/livez`, { mode: "no-cors", signal: AbortSignal.timeout(poll_timeout_ms) }).then(() => [base], () => []);
+  connection.update({ refusing: (await Promise.all(otherBases().filter((base) => !isBarred(base)).map(probe))).flat() });
+}
+
 function learnMembers(cluster: Cluster): void {
   const addresses = cluster.members.flatMap((member) => (member.http ? [memberBase(member.http)] : []));
   known = [...new Set([home_base, ...addresses])].slice(0, 32);
@@ -207,6 +222,10 @@ async function findNode(own: Answer | null, failure?: unknown, is_final = true):
   else if (of_store) connection.update({ status: "lost", refusal: of_store.message, lacks_store: true });
   else if (is_denied) await renewOrStrand();
   else if (is_final) connection.update({ status: "lost", refusal: refused[0]?.message ?? "" });
+  // A refused origin fails at once, and not with a timeout.
+  const may_be_refused = !found && is_final && failures.every((error) => (error as Error | null)?.name === "TypeError");
+  if (may_be_refused) await findRefusing();
+  else if (connection.get().refusing.length > 0) connection.update({ refusing: [] });
 }
 
 let disks: string[] = [];

@@ -22,6 +22,10 @@ export function mayAdminister(grants: Grants): boolean {
   return grants === null || grants.some(({ access }) => access === "admin");
 }
 
+export function mayBackUp(grants: Grants): boolean {
+  return mayAdminister(grants) || (grants ?? []).some(({ access }) => access === "backup" || access === "backup_all_stores");
+}
+
 const leases_prefix = ".etcd-leases/";
 
 /** Names as binaryOf() returns them, so that they compare as on a node. */

@@ -7,11 +7,12 @@ import { errorOf, hasReason, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import { inStore, jsonRequest } from "cairn-client/requests";
 import { ageMs } from "./clock";
-import type { Cluster, NewToken } from "./api";
+import type { NewToken } from "./api";
 import { home_base, home_path, ownKey } from "../base/home";
-import { chosen_store, isBusy, landOn, reloadWithoutStore } from "../base/place";
+import { chosen_store, landOn } from "../base/place";
 import { fetchThere } from "./reach";
-import { mayAdminister, readablePrefixes, type Grant, type Grants } from "./rights";
+import { grantsText, mayAdminister, readablePrefixes, type Grant, type Grants } from "./rights";
+import { clearSignOutMark, isSignOutPending, markSignOut } from "./sign_out_mark";
 import { Store, useStore } from "../base/store";
 
 export interface Session {
@@ -23,7 +24,7 @@ export interface Session {
   /** The only store that the token can use. Missing: it is a token of the default store. */
   store?: string;
   since_ms: number;
-  /** It is the access token itself: without a majority of the voters nobody gets a session. Name and grants aren't known. */
+  /** It is the access token itself: without a majority of the voters nobody gets a session. */
   provisional?: boolean;
 }
 
@@ -37,6 +38,10 @@ export interface SessionState {
   session: Session | null;
   /** Why the page's own node couldn't give a new token; null: it did, or wasn't asked. */
   failure: unknown;
+  /** The person has ended the session, in this tab or another. */
+  is_signed_out?: boolean;
+  /** The page shows the only copy of the cluster's only token, so it must outlast a failed sign-in. */
+  shows_first_token?: boolean;
 }
 
 export const session_ms = 15 * 60_000;
@@ -110,6 +115,25 @@ export function keepStore(): void {
   has_data = true;
 }
 
+export function hasData(): boolean {
+  return has_data;
+}
+
+/** A token that replaces another under the same name has the same identity. Empty: nobody is signed in. */
+export function identityOf(own: Session | null): string {
+  return own ? JSON.stringify([own.store ?? "default", own.roles ? "user" : "token", own.name]) : "";
+}
+
+/** Whether `next` may see all that this page has read. */
+function mayTakeOver(next: Session): boolean {
+  const { session: last, is_signed_out } = session.get();
+  if (is_signed_out) return false;
+  if (!has_data) return true;
+  if ((chosen_store ?? next.store ?? "default") !== storeName()) return false;
+  // Two tokens can have the same name. The grants of a token never change.
+  return !last || (identityOf(last) === identityOf(next) && (next.roles !== undefined || grantsText(last.grants) === grantsText(next.grants)));
+}
+
 function currentToken(): string | undefined {
   return session.get().session?.token;
 }
@@ -125,16 +149,14 @@ export function fetchNode(url: string, init: RequestInit): Promise<Response> {
 }
 
 function begin(next: Session): void {
-  if (has_data && (chosen_store ?? next.store ?? "default") !== storeName()) {
-    // If the person cancels the reload, what they typed must not be saved in the other store.
+  if (!mayTakeOver(next)) {
     session.update({ status: "ended" });
-    reloadWithoutStore();
     return;
   }
   const is_team = next.store !== undefined || !mayAdminister(next.grants);
   if (is_team && (next.roles || readablePrefixes(next.grants).length > 0)) landOn("values");
   renewIn((next.provisional ? retry_after_ms : renew_after_ms + Math.random() * renew_spread_ms) - ageMs(next.since_ms));
-  session.set({ status: "active", session: next, failure: null });
+  session.update({ status: "active", session: next, failure: null });
 }
 
 function askOwnNode(method: "POST" | "DELETE", token: string | undefined): Promise<Response> {
@@ -148,9 +170,12 @@ function requestOwn(method: string, token: string | undefined): RequestInit {
 }
 
 /** Null: the node doesn't know the token. */
-async function clusterFor(token: string): Promise<Cluster | null> {
-  const response = await fetchThere(`${home_base}/v1/cluster`, requestOwn("GET", token));
-  return response.ok ? ((await response.json()) as Cluster) : null;
+async function provisionalSession(token: string): Promise<Session | null> {
+  const response = await fetchThere(`${home_base}/v1/whoami`, requestOwn("GET", token));
+  const known = response.ok ? (parseJson(await response.text()) as { token?: Session }).token : undefined;
+  if (!known) return null;
+  const store = known.store === "default" ? undefined : known.store;
+  return { token, name: known.name, ...rightsOf(known), store, since_ms: Date.now(), provisional: true };
 }
 
 /** Signs in with an access token; without one the cookie has to do. */
@@ -158,21 +183,21 @@ export async function signIn(token?: string): Promise<void> {
   const response = await askOwnNode("POST", token);
   if (response.status === 409) {
     // Authentication is off.
-    session.set({ status: "open", session: null, failure: null });
+    session.update({ status: "open", session: null, failure: null });
     return;
   }
-  const known = (response.status === 503 || response.status === 504) && token && (await clusterFor(token));
-  if (known) {
-    begin({ token, name: "", grants: [{ access: "admin" }], store: known.store, since_ms: Date.now(), provisional: true });
-    // The views need the token's real grants soon after the store is resumed.
-    if (known.suspended) renewIn(0);
+  const provisional = (response.status === 503 || response.status === 504) && token && (await provisionalSession(token));
+  if (provisional) {
+    begin(provisional);
     return;
   }
   if (!response.ok) throw await errorOf(response);
+  // The node has replaced the cookie.
+  if (token) clearSignOutMark();
   const made = parseJson(await response.text()) as Session;
   const next = { ...made, ...rightsOf(made), since_ms: Date.now() };
   begin(next);
-  channel?.postMessage(next);
+  if (!session.get().is_signed_out) channel?.postMessage(next);
 }
 
 /** Exchanges a user's password for its token. Undefined: authentication is off. */
@@ -202,7 +227,9 @@ function renew(): Promise<boolean> {
     throw error;
   };
   const { session: last } = session.get();
-  return renewing ?? renewBy(signIn(last?.provisional ? last.token : undefined).then(() => true, refused));
+  const token = last?.provisional ? last.token : undefined;
+  if (!token && isSignOutPending()) return renewing ?? renewBy(finishSignOut().then(() => false));
+  return renewing ?? renewBy(signIn(token).then(() => true, refused));
 }
 
 /** Gets a new token, or asks the person for one if the cookie is no longer valid. Null: the page's own node can't tell. */
@@ -262,12 +289,18 @@ export async function signInWithFirst(create: () => Promise<NewToken>): Promise<
   return made;
 }
 
-/** Here and in all other tabs. */
-export async function signOut(): Promise<void> {
-  const response = await askOwnNode("DELETE", currentToken());
-  if (!response.ok && response.status !== 401) throw await errorOf(response);
+/** If the node can't end the login now, the mark stays, and the next page that is loaded tries again. */
+async function finishSignOut(): Promise<void> {
+  const response = await askOwnNode("DELETE", undefined).catch(() => null);
+  if (response?.ok || response?.status === 401) clearSignOutMark();
+}
+
+/** Here and in all other tabs, whether or not a node responds. `bases` are the addresses of the other members. */
+export async function signOut(bases: string[]): Promise<void> {
+  markSignOut(bases);
+  await finishSignOut();
   channel?.postMessage(null);
-  reloadWithoutStore();
+  session.update({ status: "ended", is_signed_out: true });
 }
 
 async function renewInTime(): Promise<void> {
@@ -284,9 +317,7 @@ export function startSession(): () => void {
   channel = new BroadcastChannel(ownKey("cairn-session"));
   channel.onmessage = ({ data }: MessageEvent<Session | null>) => {
     if (data) begin(data);
-    // What is shown isn't for the next person. What is being typed must not be lost.
-    else if (isBusy()) session.update({ status: "ended" });
-    else reloadWithoutStore();
+    else if (has_data || currentToken()) session.update({ status: "ended", is_signed_out: true });
   };
   const timer = setInterval(() => void renewInTime(), check_interval_ms);
   return () => {

@@ -14,6 +14,8 @@ import { filterBy, formatPlace, isBusy, place, type Place, type View } from "../
 import { listPrefix, mayAdminister } from "../connection/rights";
 import { currentStore, session, startSession, useGrants, useManagesCluster } from "../connection/session";
 import { Account, RenewalNotice, SignInPage } from "./sign_in";
+import { ClosedPage, closing } from "./session_end";
+import { RefusedPageNotice } from "./other_nodes";
 import { Sign } from "../parts/sign";
 import { MissingStore, MissingStoreNotice, StoreName } from "./store_name";
 import { useStore } from "../base/store";
@@ -164,7 +166,7 @@ function SkipLink() {
   return <a class="skip" href="#main" onClick={skip}>Skip to content</a>;
 }
 
-export function App() {
+function App() {
   const here = useStore(place);
   const state = useStore(connection);
   const { status: session_status } = useStore(session);
@@ -223,6 +225,7 @@ export function App() {
       {(here.view !== "cluster" || must_sign_in) && !state.lacks_store && <IncidentLine />}
       <SuspendedNotice />
       <RenewalNotice />
+      <RefusedPageNotice />
       <MissingStoreNotice />
       <ReloadNotice />
       <main id="main" tabIndex={-1}>
@@ -231,4 +234,9 @@ export function App() {
       <Toast UndoDialog={UndoOwnChange} />
     </>
   );
+}
+
+export function Page() {
+  const closed = useStore(closing);
+  return closed ? <ClosedPage {...closed} /> : <App />;
 }

@@ -1,15 +1,17 @@
 // Signing in with an access token or a password, who is signed in, and signing out.
-import { home_base } from "../base/home";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { CairnError, hasReason } from "cairn-client/error";
-import { memberBase, problemText } from "../connection/api";
+import { problemText } from "../connection/api";
 import { visibleLine, visibleName } from "../base/bytes";
-import { connection } from "../connection/connection";
-import { Confirm, Dialog } from "../parts/dialog";
+import { otherBases } from "../connection/connection";
+import { readHandover } from "../connection/handover";
+import { Confirm } from "../parts/dialog";
 import { clock, counted } from "../base/format";
 import { grantsText } from "../connection/rights";
 import { currentStore, session, session_ms, signIn, signOut, userToken } from "../connection/session";
 import { useStore } from "../base/store";
+import { NodeLinks } from "./other_nodes";
+import { handoverText } from "./session_end";
 
 /** Why it didn't work. */
 function signInProblem(error: unknown, host: string): string {
@@ -66,13 +68,12 @@ function TokenFields({ is_invalid }: { is_invalid: boolean }) {
 }
 
 function PasswordFields({ is_invalid }: { is_invalid: boolean }) {
-  const last = session.get().session;
   const plain = { autocapitalize: "off", spellcheck: false } as const;
   return (
     <>
       <label>
         User name
-        <input name="username" autocomplete="username" defaultValue={last?.roles ? last.name : ""} {...plain} />
+        <input name="username" autocomplete="username" {...plain} />
       </label>
       <label>
         Password
@@ -87,7 +88,7 @@ function PasswordFields({ is_invalid }: { is_invalid: boolean }) {
 }
 
 function SignInForm() {
-  const [by_password, setByPassword] = useState(session.get().session?.roles !== undefined);
+  const [by_password, setByPassword] = useState(false);
   const [busy, setBusy] = useState(false);
   const [problem, setProblem] = useState("");
   const element = useRef<HTMLFormElement>(null);
@@ -132,36 +133,16 @@ function SignInForm() {
 
 /** In place of all views, until there is something to show. */
 export function SignInPage() {
+  const [handover] = useState(readHandover);
   return (
     <section class="sign-in-page panel" aria-label="Sign in">
       <img src="dashboard/icon.svg" alt="" width="40" height="40" />
       <h2>Sign in to this cluster</h2>
       <p class="mono">{location.host}</p>
+      {handover && <p role="status">{handoverText(handover)}</p>}
       <p class="note">An administrator can create an access token for you. If you have a user name, you can use its password instead.</p>
       <SignInForm />
     </section>
-  );
-}
-
-/** Over what is shown, so that nothing that was typed is lost. */
-function SignInAgain() {
-  const { session: last } = useStore(session);
-  const [open, setOpen] = useState(true);
-  return (
-    <>
-      <button type="button" class="primary" onClick={() => setOpen(true)}>
-        Sign in
-      </button>
-      {open && (
-        <Dialog title="Sign in" scope="none" onClose={() => setOpen(false)}>
-          <p>
-            {last ? "Your session has ended." : "This cluster now requires you to sign in."} What you typed on this page
-            is kept.
-          </p>
-          <SignInForm />
-        </Dialog>
-      )}
-    </>
   );
 }
 
@@ -174,8 +155,8 @@ function SessionDialog({ name, rights, onClose }: { name: string; rights: string
       leaderless
       onClose={onClose}
       run={async () => {
-        await signOut();
-        return "Signed out.";
+        await signOut(otherBases());
+        return "";
       }}
     >
       <p>Access: {rights}.</p>
@@ -187,11 +168,8 @@ function SessionDialog({ name, rights, onClose }: { name: string; rights: string
 /** Who is signed in. Nothing where nobody has to. */
 export function Account() {
   const { status, session: last } = useStore(session);
-  const { cluster } = useStore(connection);
   const [shown, setShown] = useState(false);
-  if (status === "ended" && cluster) return <SignInAgain />;
   if (status !== "active" || !last) return null;
-  if (last.provisional) return null;
   const name = visibleName(last.name);
   return (
     <>
@@ -206,32 +184,17 @@ export function Account() {
 /** The node that this page is from can't renew the session: how long it lasts, and where it can go on. */
 export function RenewalNotice() {
   const { status, session: last, failure } = useStore(session);
-  const { cluster } = useStore(connection);
   if (!failure || (status !== "active" && status !== "stranded")) return null;
   // No other node would renew the session either. SuspendedNotice explains why.
   if (hasReason(failure, "store_suspended")) return null;
-  const others = (cluster?.members ?? [])
-    .flatMap(({ http }) => (http ? [memberBase(http)] : []))
-    .filter((base) => base !== home_base);
-  const outcome =
-    status === "active" && last
-      ? `Your session ends at ${clock(last.since_ms + session_ms)}`
-      : last
-        ? "Your session has ended"
-        : "Your session could not be restored";
+  const others = otherBases();
+  const outcome = status === "active" && last ? `Your session ends at ${clock(last.since_ms + session_ms)}` : "Your session could not be restored";
   return (
     <p class="warn" role="status">
       {outcome}, because {location.host}, the node that you opened this page from,{" "}
       {failure instanceof CairnError ? `can't renew it: ${failure.message}` : "does not respond."}
       {others.length > 0 && " To continue, sign in on another node:"}
-      {others.map((base, i) => (
-        <span key={base}>
-          {i > 0 ? ", " : " "}
-          <a href={`${base}/${location.hash}`} target="_blank" rel="noopener">
-            {new URL(base).host}
-          </a>
-        </span>
-      ))}
+      <NodeLinks bases={others} />
     </p>
   );
 }

@@ -1,9 +1,9 @@
 // Creates an access token and shows it, once. The first one turns authentication on.
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { BaseClient } from "cairn-client/client";
 import { CairnError } from "cairn-client/error";
 import { withQuery, type Request } from "cairn-client/requests";
-import { createTokenRequest, type NewToken } from "../connection/api";
+import { createTokenRequest, revokeTokenRequest, type NewToken } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
@@ -15,7 +15,7 @@ import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { visibleLine } from "../base/bytes";
 import { grantsText } from "../connection/rights";
-import { grantsOf, type GrantDraft } from "./grant_drafts";
+import { grantsOf, prefixWarning, type GrantDraft } from "./grant_drafts";
 import "./tokens.css";
 
 /** Also when the answer was lost, authentication may be on: then nobody has a token. */
@@ -99,6 +99,7 @@ function GrantFields({ grants, onChange }: { grants: GrantDraft[]; onChange(gran
           </button>
         </div>
       ))}
+      {grants.map(({ prefix }) => prefixWarning(prefix ?? "")).map((text, at) => text && <p key={at} class="warn" role="status">{text}</p>)}
       <button type="button" class="quiet" onClick={() => onChange([...grants, new_grant])}>
         Add prefix
       </button>
@@ -131,81 +132,111 @@ function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
   );
 }
 
+interface TokenDraft {
+  name: string;
+  is_admin: boolean;
+  prefixes: GrantDraft[];
+  may_back_up: boolean;
+  certificate: string;
+  ttl: string;
+}
+
+function TokenForm({ first, draft, onChange }: { first: boolean; draft: TokenDraft; onChange(change: Partial<TokenDraft>): void }) {
+  const { is_admin, may_back_up } = draft;
+  const manages_cluster = useManagesCluster();
+  return (
+    <>
+      {first && (
+        <p>
+          This turns on authentication for the whole cluster immediately, and you can't turn it off again. Clients
+          without a token then get status 401.
+        </p>
+      )}
+      <div class="fields">
+        <Field label="Name" placeholder="who uses it" value={draft.name} onChange={(name) => onChange({ name })} />
+        {!first && <Field label="Expires after" placeholder="never" example="12h or 90d" value={draft.ttl} onChange={(ttl) => onChange({ ttl })} />}
+      </div>
+      {!first && (
+        <label class="check">
+          <input type="checkbox" checked={is_admin} onChange={() => onChange({ is_admin: !is_admin })} /> Administrator: all values,
+          {currentStore() ? " backups and tokens of this store" : " members, backups and tokens"}
+        </label>
+      )}
+      {!is_admin && (
+        <label class="check">
+          <input type="checkbox" checked={may_back_up} onChange={() => onChange({ may_back_up: !may_back_up })} /> Download backups,
+          which contain all values
+        </label>
+      )}
+      {!is_admin && <GrantFields grants={draft.prefixes} onChange={(prefixes) => onChange({ prefixes })} />}
+      {!first && manages_cluster && (
+        <div class="fields">
+          <Field
+            label="Client certificate (optional)"
+            placeholder="its common name"
+            value={draft.certificate}
+            onChange={(certificate) => onChange({ certificate })}
+          />
+        </div>
+      )}
+    </>
+  );
+}
+
+function RevokeUnwanted({ made, onKeep, onClose }: { made: NewToken; onKeep(): void; onClose(): void }) {
+  const is_revoked = useRef(false);
+  const revoke = async () => {
+    await cairn.request(revokeTokenRequest(made.id));
+    is_revoked.current = true;
+    return "Token revoked.";
+  };
+  return (
+    <Confirm title={`Token ${made.name} was created`} action="Revoke it" dangerous run={revoke} onClose={() => (is_revoked.current ? onClose() : onKeep())}>
+      <p>The node had the request before you cancelled. Access: {visibleLine(grantsText(made.grants))}. To keep the token and see it, click Cancel.</p>
+    </Confirm>
+  );
+}
+
 export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(): void }) {
-  const [name, setName] = useState(first ? "admin" : "");
-  const [is_admin, setAdmin] = useState(first);
-  const [prefixes, setPrefixes] = useState([new_grant]);
-  const [may_back_up, setBackup] = useState(false);
-  const [certificate, setCertificate] = useState("");
-  const [ttl, setTtl] = useState("");
+  const [draft, setDraft] = useState({ name: first ? "admin" : "", is_admin: first, prefixes: [new_grant], may_back_up: false, certificate: "", ttl: "" });
   const [made, setMade] = useState<NewToken | null>(null);
+  const [is_sent, setSent] = useState(false);
+  const [cancelled, setCancelled] = useState(false);
   const [copied, setCopied] = useState(false);
   const [warned, setWarned] = useState(false);
-  const manages_cluster = useManagesCluster();
   const store = first ? undefined : currentStore();
+  const objectToLeaving = () => (is_sent ? setCancelled(true) : setWarned(true));
+  useQuestionOnLeaving(is_sent, () => setCancelled(true));
   useQuestionOnLeaving(made !== null && !copied, () => setWarned(true));
+  useEffect(() => () => void (first && session.update({ shows_first_token: false })), []);
 
   const create = async () => {
-    if (!name.trim()) throw new Error("Enter a name.");
-    const grants = is_admin ? [{ access: "admin" as const }] : grantsOf(prefixes, may_back_up);
-    const request = createTokenRequest(name.trim(), grants, ttl.trim(), certificate.trim());
-    setMade(first ? await createFirst(request) : ((await cairn.request(request)) as NewToken));
+    if (!draft.name.trim()) throw new Error("Enter a name.");
+    const grants = draft.is_admin ? [{ access: "admin" as const }] : grantsOf(draft.prefixes, draft.may_back_up);
+    const request = createTokenRequest(draft.name.trim(), grants, draft.ttl.trim(), draft.certificate.trim());
+    if (first) session.update({ shows_first_token: true });
+    setSent(true);
+    setCancelled(false);
+    setMade(await (first ? createFirst(request) : (cairn.request(request) as Promise<NewToken>)).finally(() => setSent(false)));
     if (!first) return "Token created.";
     return `Authentication is on. ${session.get().status === "active" ? "You are signed in with this token." : ""}`;
   };
   return (
-    <Confirm
-      title={made ? `Token ${made.name}` : first ? "Create the first administrator token" : `Create token${store ? ` in store ${store}` : ""}`}
-      action="Create"
-      scope={first ? "cluster" : "store"}
-      stays
-      onClose={() => (made && !copied && !warned ? setWarned(true) : onClose())}
-      run={create}
-    >
-      {made ? (
-        <Created made={made} onCopied={() => setCopied(true)} />
-      ) : (
-        <>
-          {first && (
-            <p>
-              This turns on authentication for the whole cluster immediately, and you can't turn it off again. Clients
-              without a token then get status 401.
-            </p>
-          )}
-          <div class="fields">
-            <Field label="Name" placeholder="who uses it" value={name} onChange={setName} />
-            {!first && <Field label="Expires after" placeholder="never" example="12h or 90d" value={ttl} onChange={setTtl} />}
-          </div>
-          {!first && (
-            <label class="check">
-              <input type="checkbox" checked={is_admin} onChange={() => setAdmin(!is_admin)} /> Administrator: all values,
-              {store ? " backups and tokens of this store" : " members, backups and tokens"}
-            </label>
-          )}
-          {!is_admin && (
-            <label class="check">
-              <input type="checkbox" checked={may_back_up} onChange={() => setBackup(!may_back_up)} /> Download backups,
-              which contain all values
-            </label>
-          )}
-          {!is_admin && <GrantFields grants={prefixes} onChange={setPrefixes} />}
-          {!first && manages_cluster && (
-            <div class="fields">
-              <Field
-                label="Client certificate (optional)"
-                placeholder="its common name"
-                value={certificate}
-                onChange={setCertificate}
-              />
-            </div>
-          )}
-        </>
-      )}
-      {warned && !copied && (
-        <p class="warn" role="status">
-          You have not copied the token. Close again if you don't need it.
-        </p>
-      )}
-    </Confirm>
+    <>
+      <Confirm
+        title={made ? `Token ${made.name}` : first ? "Create the first administrator token" : `Create token${store ? ` in store ${store}` : ""}`}
+        action="Create"
+        scope={first ? "cluster" : "store"}
+        stays
+        onClose={() => (is_sent || (made && !copied && !warned) ? objectToLeaving() : onClose())}
+        run={create}
+      >
+        {made ? <Created made={made} onCopied={() => setCopied(true)} /> : <TokenForm first={first} draft={draft} onChange={(change) => setDraft({ ...draft, ...change })} />}
+        {is_sent && cancelled && <p class="warn" role="status">The request was already sent. Waiting for its result…</p>}
+        {warned && !copied && <p class="warn" role="status">You have not copied the token. Close again if you don't need it.</p>}
+      </Confirm>
+      {/* The first token can't be revoked, because it is the only one. */}
+      {made && cancelled && !first && <RevokeUnwanted made={made} onKeep={() => setCancelled(false)} onClose={onClose} />}
+    </>
   );
 }

@@ -18,6 +18,13 @@ export function parseSize(text: string): number {
   return bytes;
 }
 
+/** Such a prefix is valid, but rarely covers the names that were meant. Empty: nothing is odd. */
+export function prefixWarning(prefix: string): string {
+  const oddities = [[/\s$/, "ends with a space"], [/^\s/, "starts with a space"], [/^\//, "starts with a slash"], [/\/\//, "has two slashes in a row"]] as const;
+  const found = oddities.filter(([pattern]) => pattern.test(prefix)).map(([, text]) => text);
+  return found.length === 0 ? "" : `The prefix "${prefix}" ${found.join(" and ")}. It covers only names that are spelled the same way.`;
+}
+
 export function grantsOf(drafts: readonly GrantDraft[], may_back_up: boolean): Grant[] {
   const grants = drafts.map(({ prefix, access, limit }): Grant => {
     if (prefix === null) throw new Error('Enter a prefix, select "All names", or remove the empty row.');
