@@ -21,7 +21,7 @@ scenario("operations: removing the member that served a page leads to another me
   await close();
 });
 
-scenario("operations: a failed leader is listed, and a removal that would lose the quorum isn't offered", async (browser) => {
+scenario("operations: a failed leader is listed, and no removal that loses the quorum is offered", async (browser) => {
   const cluster = await startCluster();
   const { leader } = await clusterOf(cluster.base);
   const { page, close } = await open(browser, { ...cluster, base: cluster.bases[leader] });
@@ -66,7 +66,8 @@ scenario("operations: a lock without a TTL is listed while clients wait for it",
   await put(cluster.base, "jobs/plain", "setting");
   const { page, close } = await open(browser, cluster, "#/locks");
   const stop = new AbortController();
-  const waiting = connect(cluster.base).lock("jobs/stuck", () => {}, { wait: "5m", signal: stop.signal }).catch((error) => error);
+  const options = { wait: "5m", signal: stop.signal };
+  const waiting = connect(cluster.base).lock("jobs/stuck", () => {}, options).catch((error) => error);
   await row(page, "stuck").getByText("1 waiting").waitFor().finally(() => stop.abort());
   equal(await page.locator(".virtual-row").count(), 1, "rows");
   await waiting;

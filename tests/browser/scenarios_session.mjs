@@ -102,14 +102,15 @@ scenario("session: signing out works without the page's node, and a team signs i
   for (const node of [1, 3]) await ask({ do: "kill", node });
   await signIn(other, team);
   equal(await other.locator(".account").textContent(), "team", "who is signed in");
-  equal((await other.locator("nav[aria-label=Views] a").allTextContents()).join(), "Cluster,Values,Locks,Events", "the views");
+  const views = await other.locator("nav[aria-label=Views] a").allTextContents();
+  equal(views.join(), "Cluster,Values,Locks,Events", "the views");
   await other.locator(".account").click();
   await button(other, "Sign out").click();
   await tokenField(other).waitFor();
   await close();
 });
 
-scenario("session: a token that is created despite Cancel can be revoked, and odd prefixes get a warning", async (browser) => {
+scenario("session: a token created despite Cancel can be revoked, and odd prefixes get a warning", async (browser) => {
   const { cluster, admin } = await startWithTokens(1);
   const { page, close } = await open(browser, cluster, "#/tokens");
   await signIn(page, cluster);

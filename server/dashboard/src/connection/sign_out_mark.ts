@@ -13,7 +13,8 @@ function setCookie(name: string, value: string, age_s: number): void {
 /** Other clusters on this host have their own marks, which name other ports. */
 function ownMarks(): string[] {
   const cookies = document.cookie.split("; ").map((cookie) => cookie.split("="));
-  return cookies.flatMap(([name = "", hosts = ""]) => (name.startsWith(name_prefix) && hosts.split("|").includes(location.host) ? [name] : []));
+  const own = cookies.filter(([, hosts = ""]) => hosts.split("|").includes(location.host));
+  return own.map(([name = ""]) => name).filter((name) => name.startsWith(name_prefix));
 }
 
 /** `bases` are the addresses of the cluster's members. */

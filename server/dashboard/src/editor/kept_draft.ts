@@ -17,7 +17,8 @@ function keptOf(edit: ValueEdit): Kept | null {
 
 function restore(edit: ValueEdit, { index, ...typed }: Kept): void {
   const is_unchanged = (edit.state.get().basis?.index ?? 0) === index;
-  // With the old index, the next save shows the conflict. An empty text stands for the old version, so a merge drops nothing.
+  // With the old index, the next save shows the conflict.
+  // An empty text stands for the old version, so a merge drops nothing.
   const outdated = { basis: index === 0 ? null : { name: typed.name, value: "", index }, is_foreign: index < 0 };
   edit.state.update({ ...typed, bytes: bytesOfDraft(typed.draft), ...(!is_unchanged && outdated) });
 }

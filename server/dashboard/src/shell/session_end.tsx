@@ -20,7 +20,8 @@ interface Closing {
 export const closing = new Store<Closing | null>(null);
 
 function isOwnNodeUp(): Promise<boolean> {
-  return fetch(`${home_base}/`, { cache: "no-store", signal: AbortSignal.timeout(probe_timeout_ms) }).then(({ ok }) => ok, () => false);
+  const signal = AbortSignal.timeout(probe_timeout_ms);
+  return fetch(`${home_base}/`, { cache: "no-store", signal }).then(({ ok }) => ok, () => false);
 }
 
 async function closePage(reason: Handover["reason"]): Promise<void> {
@@ -49,7 +50,11 @@ export function watchSessionEnd(): void {
   });
 }
 
-const reasons = { "signed-out": "You are signed out.", ended: "Your session has ended.", required: "This cluster now requires you to sign in." };
+const reasons = {
+  "signed-out": "You are signed out.",
+  ended: "Your session has ended.",
+  required: "This cluster now requires you to sign in.",
+};
 
 export function handoverText({ reason, draft, is_draft_lost }: Handover): string {
   if (is_draft_lost) return `${reasons[reason]} Your unsaved text was too large to keep.`;
