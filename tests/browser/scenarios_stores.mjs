@@ -298,6 +298,7 @@ scenario("a tenant of a suspended store learns why, and gets in after a resume",
     await checkNoAlarm(page);
     await suspendShop(admin, false);
     await page.getByTitle("Signed in as reader").waitFor();
+    await until("the cookie", async () => (await page.context().cookies()).length > 0);
     await row(page, "shop").waitFor();
   }
   await close();

@@ -189,6 +189,8 @@ export async function signIn(token?: string): Promise<void> {
   const provisional = (response.status === 503 || response.status === 504) && token && (await provisionalSession(token));
   if (provisional) {
     begin(provisional);
+    // A reload needs the cookie, so the page gets it soon after the store is resumed.
+    if (hasReason(await errorOf(response), "store_suspended")) renewIn(0);
     return;
   }
   if (!response.ok) throw await errorOf(response);
