@@ -63,9 +63,10 @@ scenario("unit: where two texts differ", async () => {
 });
 
 scenario("unit: what is said before members are added and removed", async () => {
-  const { memberProblem, startLine, votersLeftText } = await load("cluster/cluster_actions.tsx", "connection/commands.ts");
-  const line = startLine("4", "127.0.0.1:7084", "", "127.0.0.1:8081");
-  equal(line, "cairn serve --id 4 --data-dir cairn-4 --http 127.0.0.1:8081 --raft 127.0.0.1:7084 --join 127.0.0.1:8081", "line");
+  const { freeHttpAddress, memberProblem, startLine, votersLeftText } = await load("cluster/cluster_actions.tsx", "connection/commands.ts");
+  const http = freeHttpAddress("127.0.0.1:7084", "127.0.0.1:8081", [{ raft: "127.0.0.1:7082", http: "127.0.0.1:8082" }]);
+  const line = startLine("4", "127.0.0.1:7084", http, "127.0.0.1:8081");
+  equal(line, "cairn serve --id 4 --data-dir cairn-4 --http 127.0.0.1:8083 --raft 127.0.0.1:7084 --join 127.0.0.1:8081", "line");
   good(startLine("4", "10.0.0.4:7080", "", "10.0.0.1:8081").endsWith("--join 10.0.0.1:8081 --insecure"), "for other machines");
   const secure = startLine("4", "10.0.0.4:7080", "", "https://10.0.0.1:8081", true);
   good(/--join https:\/\/10\.0\.0\.1:8081 --tls-cert FILE .*--peer-ca FILE --admin-token-file FILE$/.test(secure), secure);
@@ -77,7 +78,7 @@ scenario("unit: what is said before members are added and removed", async () => 
   const voter = (id, hears) => ({ id, role: "voter", hears });
   const of = (...members) => votersLeftText({ node: 1, members }, 3);
   good(of(voter(1), voter(2, true), voter(3, true)).includes("Writes need 2, so the cluster will tolerate no more failures"), "two");
-  good(of(voter(1), voter(2, false), voter(3, true)).includes("writes will fail"), "one of two is silent");
+  good(of(voter(1), voter(2, false), voter(3, true)).includes("can't remove it now"), "one of two is silent");
   good(of(voter(1), voter(2, true), voter(3, true), voter(4, false)).includes("tolerate no more failures"), "one of three is silent");
 });
 

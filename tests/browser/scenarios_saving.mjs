@@ -179,7 +179,8 @@ scenario("saving: Ctrl+S needs an edit, and a discarded draft returns with its c
 });
 
 scenario("saving: odd names get a warning, the title keeps the name, and the focus stays", async (browser) => {
-  const { page, close } = await begin(browser, { other: "x" });
+  const { cairn, page, close } = await begin(browser, { other: "x" });
+  await cairn.delete("other");
   const name = `${"a-long-folder/".repeat(12)}timeout`;
   const focusIsIn = (selector) =>
     until(`the focus in ${selector}`, () => page.evaluate((own) => document.activeElement.closest(own) !== null, selector));
@@ -201,6 +202,7 @@ scenario("saving: odd names get a warning, the title keeps the name, and the foc
   await choose(page, "Actions for this value", "Delete…");
   await button(page, "Delete").click();
   await panel(page).waitFor({ state: "detached" });
+  await page.locator(".virtual").waitFor({ state: "detached" });
   await focusIsIn("#main");
   await close();
 });

@@ -1,6 +1,6 @@
 // A key acts on the results of the text that is shown, however late they come.
 import { connect } from "cairn-client";
-import { equal, good, open, panel, row, scenario, startCluster, toast, until } from "./harness.mjs";
+import { equal, field, good, open, panel, row, scenario, startCluster, toast, until } from "./harness.mjs";
 
 const searches = /\/v1\/(values|changes)\?/;
 const options = (page) => page.locator('[role="option"] > span:not(.sign)').allTextContents();
@@ -29,7 +29,6 @@ scenario("search: the palette opens what was typed, and says when it can't searc
   const names = ["staging/db/host", "prod/db/host", "web/port", "zz/timeout", ...crowd];
   const { cairn, page, close } = await begin(browser, "#/values", names);
   await cairn.txn(crowd.map((name) => ({ put: { name, value: "see zz/timeout" } })));
-  await cairn.set("staging/db/host", "true");
   const input = page.getByRole("combobox");
   const find = async (text, first) => {
     await page.getByRole("button", { name: "Find anything" }).click();
@@ -42,8 +41,8 @@ scenario("search: the palette opens what was typed, and says when it can't searc
   await panel(page, "prod/db/host").waitFor();
   await find("web/port", "web/port");
   await typeAhead(page, input, "db/host", ["ArrowDown", "Enter"]);
-  await panel(page, "staging/db/host").waitFor();
-  await row(page, "host").getByRole("switch").click();
+  await field(panel(page, "staging/db/host")).fill("2");
+  await page.keyboard.press("Control+s");
   await toast(page).getByRole("button", { name: "Undo" }).waitFor();
 
   await find("timeout", "zz/timeout");

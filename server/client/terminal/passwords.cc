@@ -230,6 +230,19 @@ class PasswordFinder {
         return is_any("\"'", at) && is_any(":", colon) ? after(spaces, colon + 1) : none;
     }
 
+    // The argument after an option such as --password, in a command line or a JSON list.
+    std::size_t argument_begin(std::string_view key, std::size_t key_end) const {
+        if (!key.starts_with("--") || key.starts_with("---")) {
+            return none;
+        }
+        if (from(key_end).starts_with("\",")) {
+            const std::size_t quote = after(spaces, key_end + 2);
+            return is_any("\"", quote) && !is_any("-", quote + 1) ? quote : none;
+        }
+        const std::size_t begin = after(" \t", key_end);
+        return begin > key_end && !is_any("-\r\n", begin) ? begin : none;
+    }
+
     // In Kubernetes' YAML, "name: KEY" is followed by "value: …". Returns the position of that
     // colon, or else `key_end`.
     std::size_t named_value_colon(std::size_t key_begin, std::size_t key_end) const {
@@ -268,6 +281,10 @@ class PasswordFinder {
         const std::string_view key = text_.substr(key_begin, name_end - key_begin);
         const std::size_t key_end = named_value_colon(key_begin, name_end);
         std::size_t begin = value_begin(key_end);
+        const bool is_argument = begin == none;
+        if (is_argument) {
+            begin = argument_begin(key, key_end);
+        }
         const bool may_be_named_later = key == "value" && key_begin >= unnamed_value_end_;
         if (begin == none ||
             !(may_be_named_later || is_secret_name(key) || boost::iequals(key, "Authorization") ||
@@ -281,6 +298,8 @@ class PasswordFinder {
             quote > 0) {
             end = quoted_end(text_.substr(begin, quote), begin + quote);
             begin += quote;
+        } else if (is_argument) {
+            end = until(address_ends, begin);
         } else if (is_any("=", after(" \t", key_end))) {
             end = key_begin > 0 && is_any("?&", key_begin - 1) ? until("& \t\r\n\"", begin)
                                                                : assigned_end(begin);

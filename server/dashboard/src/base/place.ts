@@ -96,17 +96,6 @@ export function nameStore(home: string): void {
 
 export const last_change_key = ownKey("cairn-last-change");
 
-/** Reloads the page for the next token, which may belong to another store. */
-export function reloadWithoutStore(): void {
-  try {
-    sessionStorage.removeItem(last_change_key);
-  } catch {
-    // Without storage, nothing was kept.
-  }
-  history.replaceState(null, "", formatPlace({ view: place.get().view }, "").replace("#/cluster", "#/"));
-  void reloadPage();
-}
-
 /** Shows this view, unless the address names one. */
 export function landOn(view: View): void {
   if (!parseHash(location.hash).path) show({ ...place.get(), view }, "replaceState", history.state);

@@ -40,7 +40,7 @@ export async function writeWithUndo(write: OwnWrite, text: string, send: () => P
   const settle = finderOf(write);
   try {
     const index = await send();
-    tell(text, [index]);
+    tell(text, [index], text.includes(visibleName(write.name) + " is now") ? {} : { name: write.name });
     return index;
   } catch (error) {
     const subject = `The ${write.value === null ? "deletion" : "change"} of ${visibleName(write.name)}`;

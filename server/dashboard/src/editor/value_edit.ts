@@ -10,7 +10,6 @@ import { problemText } from "../connection/api";
 import type { Clash } from "./conflict";
 import { cairn } from "../connection/connection";
 import { mayBeApplied, withLeader } from "../connection/leader";
-import { session } from "../connection/session";
 import { asSetting, expiryOptions, no_input, type ExpiryInput } from "./expiry";
 import type { AskedExpiry } from "./expiry_question";
 import { applyRevert, endingOptions, leaseExists, planPut, planRevert, readLastVersion, readPast } from "./revival";
@@ -49,15 +48,6 @@ const kept_names_max = 20;
 
 /** By name, the discarded edits that outlast their editor. They may hold secrets, so they are only in memory. */
 const kept = new Map<string, { discarded: readonly Discarded[]; seen: Value | null }>();
-
-// A page with unsaved text doesn't reload when its session ends, and somebody else may sign in next.
-let kept_for = session.get().session?.name;
-session.subscribe(() => {
-  // A provisional session has no name yet.
-  const name = session.get().session?.name || kept_for;
-  if (kept_for && name !== kept_for) kept.clear();
-  kept_for = name;
-});
 
 /** Only if nobody has changed the value since `against`, or created it. */
 function conditionOf(against: Value | null): SetOptions {

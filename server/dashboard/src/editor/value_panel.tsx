@@ -27,6 +27,7 @@ import { LockBadge, movedText } from "../parts/value_marks";
 import { useRead } from "../parts/use_read";
 import { RestoredExpiry } from "./restored_expiry";
 import { readPast, restoreObstacle } from "./revival";
+import { useKeptDraft } from "./kept_draft";
 import { useRollOut } from "./roll_out";
 import { ValueEdit } from "./value_edit";
 import { useValueFeed } from "./value_feed";
@@ -42,6 +43,7 @@ const ExpiryQuestion = lazyView(async () => (await import("./dialogs")).ExpiryQu
 
 /** Asks before what is typed is lost: by leaving for another place, or by closing. */
 function useDraftGuard(edit: ValueEdit) {
+  useKeptDraft(edit);
   const [leave, setLeave] = useState<{ go(): void } | null>(null);
   useStore(edit.state);
   // It may have been saved since this was drawn.

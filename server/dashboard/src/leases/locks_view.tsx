@@ -15,7 +15,7 @@ import { NameCell } from "../parts/name_cell";
 import { useCurrentRow } from "../parts/tree";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { filterBy, openValue, type Place } from "../base/place";
-import { MarkBar, useMarks, type Marks } from "../parts/marks";
+import { MarkBar, MarkBox, useMarks, type Marks } from "../parts/marks";
 import { Ago, LockPanel, QueueBadge } from "./lock_panel";
 import { etcdLeaseId, holderText, timeMeaning, type LockRow } from "./lock_rows";
 import { LocksModel, type LocksState, type Selection } from "./locks_model";
@@ -56,7 +56,7 @@ function tiesText({ tied, lease }: LockRow): string {
   return etcd_id === null ? `to ${visibleName(lease)}` : `to etcd lease ${etcd_id}`;
 }
 
-function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel; marked: boolean; onMark(): void }) {
+function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel; marked: boolean; onMark(extend: boolean): void }) {
   const { name, index, expire, lease, time, by, is_gone } = row;
   const meaning = timeMeaning(row);
   const ahead = model.aheadOf(row);
@@ -64,7 +64,7 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
   return (
     <>
       <span class="cell-mark" role="gridcell">
-        <input type="checkbox" tabIndex={-1} aria-label={`Select ${visibleName(name)}`} checked={marked} onChange={onMark} />
+        <MarkBox name={name} marked={marked} onMark={onMark} />
       </span>
       <NameCell name={name} sign={row.lock ? "lock" : "file"} />
       <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
@@ -150,7 +150,7 @@ function LockList({ place, model, hold, marks, marking }: ListProps) {
       opened={place.name}
       row={(position) => {
         const row = model.at(position);
-        const mark = () => marks.toggle(position, false);
+        const mark = (extend: boolean) => marks.toggle(position, extend);
         return row && <Cells row={row} model={model} marked={marks.names.has(row.name)} onMark={mark} />;
       }}
     />
@@ -172,7 +172,7 @@ export function LocksView({ place }: { place: Place }) {
   const actions = [{ label: marking ? "Stop selecting" : "Select values", onSelect: () => setMarking(!marking) }];
   return (
     <section aria-label="Locks" class={marking || marks.names.size > 0 ? "marking" : ""}>
-      <PlaceBar place={place} note={<ListNote state={state} />}>
+      <PlaceBar place={place} note={<ListNote state={state} />} is_empty={state.rows.length === 0 && state.next === null}>
         <span class="choice" role="group" aria-label="Show">
           {kinds.map((kind) => (
             <button key={kind.only} type="button" aria-pressed={kind.only === only} onClick={() => filterBy({ only: kind.only })}>

@@ -14,6 +14,8 @@ export interface NamePair {
 
 /** Says how to take a change back. */
 export interface UndoDetails {
+  /** The name of the changed value, if the message doesn't contain it. */
+  name?: string;
   /** The page follows this move after the undo. */
   way_back?: NamePair;
   /** Looks for a write that got no response, and returns all indexes. A reload loses it. */

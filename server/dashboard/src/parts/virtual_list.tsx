@@ -289,6 +289,13 @@ function useDrawn({ nameText, nameLength }: Props, first: number, last: number) 
 export function VirtualList(props: Props) {
   const { count, selected, marks, hold, ancestry } = props;
   const box = useRef<HTMLDivElement>(null);
+  // A list goes away with its last row, and the focus must not go with it.
+  useLayoutEffect(() => {
+    const list = box.current;
+    return () => {
+      if (list?.contains(document.activeElement)) document.getElementById("main")?.focus();
+    };
+  }, []);
   const [sight, updateSight] = useSight(box);
   const { top, height, row_px } = sight;
   useSteady(box, props, sight, (moved_to) => updateSight({ top: moved_to }));

@@ -128,7 +128,7 @@ function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): Palet
       }),
     ),
     ...(mayWriteBelow(grants, "") ? [action("Create value", "plus", create)] : []),
-    ...(change ? [{ ...action("Undo", "file", undoLastChange), detail: change.text }] : []),
+    ...(change ? [{ ...action("Undo", "file", undoLastChange), detail: change.name ? `${visibleName(change.name)}: ${change.text}` : change.text }] : []),
     ...(managed ? [action("Create token…", "plus", createIn("tokens"))] : []),
     ...(manages_cluster ? [action("Create store…", "plus", createIn("stores"))] : []),
     ...(manages_cluster && cluster ? [action("Add member…", "plus", () => ask("add"))] : []),

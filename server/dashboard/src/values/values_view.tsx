@@ -63,7 +63,7 @@ function RowValue({ row, is_selected, may_change, onPercentage }: CellsProps) {
       </>
     );
   }
-  const seen = flag && { name, index, flag, lock: row.lock };
+  const seen = flag && { name, index, flag };
   if (seen) return <FlagControl seen={seen} disabled={!may_change} is_tab_stop={is_selected} onPercentage={onPercentage} />;
   return row.is_binary ? <>{text}</> : <SecretText name={name} text={text} masked={masked} is_tab_stop={is_selected} />;
 }
