@@ -278,7 +278,7 @@ scenario("copy: an undo that stops halfway can be finished", async (browser) => 
   await says(page, "Changed 128 of 140 values. To finish, compare again.");
   await press(page, "Compare again");
   await press(page, "Undo 12 changes");
-  await toast(page).getByText("Undid 12 changes").waitFor();
+  await toast(page).getByText("Undid 140 changes").waitFor();
   same(await contents(client), numbered("a/", 70), "after the second undo");
   await close(/507/);
 });

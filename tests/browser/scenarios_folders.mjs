@@ -230,7 +230,8 @@ longScenario("folders: a large one is exported at one moment, and deleted delibe
   await checkAccess(page, "before a deletion");
   let resume;
   const held = new Promise((done) => (resume = done));
-  await page.route(/prefix=app\/n10&/, (route) => held.then(() => route.continue()), { times: 1 });
+  let writes = 0;
+  await page.route(/\/v1\/txn/, (route) => ((writes += 1) === 2 ? held.then(() => route.continue()) : route.continue()));
   await page.keyboard.type("app/");
   await page.keyboard.press("Enter");
   await dialog(page).getByText(/Deleted [1-9][\d,]* of 25,002/).waitFor();
@@ -240,7 +241,7 @@ longScenario("folders: a large one is exported at one moment, and deleted delibe
   const [, deleted] = /Deleted ([\d,]+)/.exec(await dialog(page).getByText(/^Stopped/).textContent());
   equal((await cairn.usage("app/")).values, 25_002 - Number(deleted.replace(",", "")), "what is left");
   await dialog(page).getByRole("button", { name: /^Delete \d/ }).click();
-  await toast(page).getByText(/^Deleted [\d,]+ values\.$/).waitFor();
+  await toast(page).getByText("Deleted 25,002 values.").waitFor();
   const left = [];
   for await (const name of cairn.names()) left.push(name);
   same(left, ["app", "app.x", "app0", "app2/a"], "the neighbours");
@@ -260,7 +261,7 @@ longScenario("folders: one that has grown since its dialog opened isn't deleted 
   await button(page, "Delete 1 value").waitFor();
   await fill(cairn, numbered("app/", 100));
   await button(page, "Delete 1 value").click();
-  await dialog(page).getByText("The folder has grown meanwhile. Nothing was deleted.").waitFor();
+  await dialog(page).getByText("app/0 and 99 more have changed meanwhile. Nothing was deleted.").waitFor();
   good(await button(page, "Delete 101 values").isDisabled(), "before the name is typed");
   equal((await cairn.usage()).values, 101, "values");
   await close();

@@ -62,7 +62,7 @@ scenario("steps: an import stops between two steps, and is finished later", asyn
   same([writes(), await countOf(cairn, "")], [2, Number(written)], "writes and values");
   await button(page, "Compare again").click();
   await button(page, `Import ${422 - written} values`).click();
-  await toast(page).getByText(`Imported ${422 - written} values.`).waitFor();
+  await toast(page).getByText("Imported 422 values.").waitFor();
   const [tied, lease] = [await cairn.get("a"), await cairn.get("z")];
   same([await countOf(cairn, ""), tied.value, tied.type, tied.lease], [422, "1", undefined, "z"], "the values");
   good(lease.expire, "the lease expires");

@@ -1,7 +1,7 @@
 // Copies or renames a value or a folder: it compares first, and then writes only what is ticked.
 import { useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { isSameValue, visibleName } from "../base/bytes";
-import { count, counted } from "../base/format";
+import { capitalized, count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { readPage } from "../connection/lease_reads";
 import { mayRead } from "../connection/rights";
@@ -10,11 +10,13 @@ import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
 import { useHiddenRowsQuestion } from "../parts/out_of_sight";
 import { useRead } from "../parts/use_read";
-import { compare, folderOf, isDestructive, requestFor, targetOf, type Comparison, type Pair, type Route } from "./comparison";
+import { choicesOf, compare, folderOf, isDestructive, requestFor, targetOf, type Choice, type Comparison, type Pair, type Route } from "./comparison";
 import { CopyPreview, useListing } from "./copy_preview";
-import { forecast, NeedsSteps, Unconfirmed } from "./node_plan";
+import { follow } from "./follow";
+import { createdText } from "./left_behind";
+import { applyPlan, forecast } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
-import { follow, Transfer } from "./transfer";
+import { NeedsSteps, WriteLog } from "./write_log";
 
 type Subject = Omit<Route, "target">;
 
@@ -90,13 +92,12 @@ function actionText({ is_rename }: Subject, { copied, deleted }: Plan): string {
   return `${is_rename ? "Rename" : "Copy"} ${counted(copied, "value")}${deleted > 0 ? `, delete ${count(deleted)}` : ""}`;
 }
 
-function doneText({ source, target, is_rename, is_folder }: Route, { written, unconfirmed }: Transfer): string {
+function doneText({ source, target, is_rename, is_folder }: Route, written: readonly Choice[]): string {
   const deleted = written.filter(({ changes }) => changes.some((change) => change.type === "deleted" && change.target === undefined)).length;
   const copied = written.length - deleted;
   const parts = [
     copied > 0 && `${is_rename ? "Renamed" : "Copied"} ${is_folder ? `${counted(copied, "value")} from ` : ""}${visibleName(source)} to ${visibleName(target)}.`,
     deleted > 0 && `Deleted ${counted(deleted, "value")} in ${visibleName(target)}.`,
-    unconfirmed && (unconfirmed.is_step ? "One step is unconfirmed." : `The change of ${counted(unconfirmed.choices.length, "value")} is unconfirmed.`),
   ];
   return parts.filter(Boolean).join(" ");
 }
@@ -108,7 +109,8 @@ function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan:
   const writes = plan.choices.length > 0;
   const staying = route.is_rename && writes ? stayingCount(comparison, plan) : 0;
   const kept = pairs.filter(({ kind }) => kind === "changed").length - plan.overwritten;
-  const hindrance = writes && (obstacle || plan.refusal);
+  // A reader learns this before ticking anything.
+  const hindrance = (writes || (comparison.preview.is_read_only && pairs.some(({ choice }) => choice))) && (obstacle || plan.refusal);
   const is_ready = writes && !hindrance && plan.is_checked;
   return (
     <>
@@ -132,24 +134,37 @@ function Outlook({ comparison, plan, obstacle }: { comparison: Comparison; plan:
   );
 }
 
-function conclude(comparison: Comparison, plan: Plan, transfer: Transfer): void {
-  const { route, pairs } = comparison;
-  const has_moved = route.is_rename && stayingCount(comparison, plan) === 0 && transfer.written.length > 0;
-  const created = new Set(transfer.written.flatMap(({ changes }) => changes).filter(({ type }) => type === "created").map(({ name }) => name));
-  // A target that had values before is still there after an undo.
-  const goes_back = has_moved && !pairs.some(({ target, target_name }) => target && !created.has(target_name));
-  transfer.tell(doneText(route, transfer) || "There was nothing to write.", goes_back ? { ...route, source: route.target, target: route.source } : undefined);
-  if (has_moved) follow(route);
-}
-
 /** What outlives a comparison, as long as the target stays. */
 interface Attempts {
   target: string;
-  transfer: Transfer;
+  log: WriteLog;
+  written: Choice[];
   /** The rows that the user has ticked or unticked, by their target. */
   chosen: Map<string, { pair: Pair; is_ticked: boolean }>;
-  /** The last attempt is complete when `size` choices are written. */
-  ending?: { size: number; finish(): void };
+}
+
+function firstAttempts(target: string): Attempts {
+  const written: Choice[] = [];
+  const log = new WriteLog((changes) => {
+    const choices = choicesOf(changes);
+    written.push(...choices.values());
+    return choices.size;
+  });
+  return { target, log, written, chosen: new Map() };
+}
+
+async function conclude(comparison: Comparison, plan: Plan, { log, written }: Attempts, onClose: () => void): Promise<void> {
+  const { route, pairs } = comparison;
+  const shown = new Set(pairs.flatMap(({ source, source_name }) => (source ? source_name : [])));
+  const left_behind = route.is_rename && route.is_folder ? await createdText(route.source, shown) : "";
+  const has_moved = route.is_rename && stayingCount(comparison, plan) === 0 && written.length > 0;
+  const created = new Set(written.flatMap(({ changes }) => changes).filter(({ type }) => type === "created").map(({ name }) => name));
+  // A target that had values before is still there after an undo.
+  const goes_back = has_moved && !pairs.some(({ target, target_name }) => target && !created.has(target_name));
+  const way_back = goes_back ? { ...route, source: route.target, target: route.source } : undefined;
+  onClose();
+  log.tell((doneText(route, written) || "There was nothing to write.") + left_behind, way_back);
+  if (has_moved) follow(route);
 }
 
 /** An overwrite or a deletion needs the user's tick. An earlier tick counts only while the row shows the same values. */
@@ -168,15 +183,12 @@ function useTransfer(subject: Subject, onClose: () => void) {
   const task = useTask();
   const [state, setState] = useState<Selection>({ ticked: new Set() });
   const plan = usePlan(state);
-  const kept = useRef<Attempts>({ target: "", transfer: new Transfer(), chosen: new Map() });
+  const kept = useRef(firstAttempts(""));
   const read = (target: string) => task.start(async (stop) => {
     setState({ ticked: new Set() });
-    if (kept.current.target !== target) kept.current = { target, transfer: new Transfer(), chosen: new Map() };
-    const { transfer, chosen, ending } = kept.current;
-    const known = transfer.written.length;
-    await transfer.settle(stop);
-    if (transfer.written.length === ending?.size) return ending.finish();
-    if (transfer.written.length > known) transfer.tell(doneText({ ...subject, target }, transfer));
+    if (kept.current.target !== target) kept.current = firstAttempts(target);
+    const { log, chosen } = kept.current;
+    if (await log.recover(stop)) return;
     const comparison = await compare({ ...subject, target }, stop);
     stop.throwIfAborted();
     setState({ comparison, ticked: new Set(comparison.pairs.filter((pair) => pair.choice && startsTicked(pair, chosen))) });
@@ -191,26 +203,22 @@ function useTransfer(subject: Subject, onClose: () => void) {
   };
   const write = (comparison: Comparison, comment: string | undefined) => task.start(async (stop, show) => {
     setState({ ...state, is_used: true });
-    const [{ transfer }, { route }, { choices, in_steps }] = [kept.current, comparison, plan];
-    const [known, total] = [transfer.written.length, plan.copied + plan.deleted];
-    const finish = () => {
-      onClose();
-      conclude(comparison, plan, transfer);
+    const [attempts, { route }, { choices, in_steps }] = [kept.current, comparison, plan];
+    const total = plan.copied + plan.deleted;
+    const attempt = {
+      subject: `The ${route.is_rename ? "rename" : "copy"} of ${visibleName(route.source)} to ${visibleName(route.target)}`,
+      total,
+      show: in_steps ? show : undefined,
+      summary: () => doneText(route, attempts.written),
+      progress: (done: string) => `${capitalized(done)} of ${counted(total, "value")} are done.`,
+      advice: "No value is lost. Compare again to finish, or close this and undo it.",
+      finish: () => conclude(comparison, plan, attempts, onClose),
     };
-    kept.current.ending = { size: known + total, finish };
-    if (in_steps) show(0, total);
-    await transfer.write(comparison, choices, { in_steps, comment, stop }, (done) => in_steps && show(done, total)).catch((error: unknown) => {
-      if (error instanceof NeedsSteps) {
-        setState({ ...state, needs_steps: true });
-        throw error;
-      }
-      const [done, is_unsure] = [transfer.written.length - known, error instanceof Unconfirmed];
-      if (done === 0 && !is_unsure) throw new Error(`${problemText(error)} Nothing was written.`);
-      transfer.tell(doneText(route, transfer));
-      const progress = done > 0 ? `${is_unsure ? "At least " : ""}${count(done)} of ${counted(total, "value")} are done. ` : "";
-      throw new Error(`${problemText(error)} ${progress}No value is lost. Compare again to finish, or close this and undo it.`);
+    const apply = () => applyPlan(attempts.log, requestFor(comparison, choices), choices.flatMap(({ changes }) => changes), { in_steps, comment, stop });
+    await attempts.log.attempt(attempt, apply).catch((error: unknown) => {
+      if (error instanceof NeedsSteps) setState({ ...state, needs_steps: true });
+      throw error;
     });
-    finish();
   });
   return { ...state, task, plan, read, tick, write };
 }

@@ -4,15 +4,17 @@ import type { Usage } from "cairn-client/client";
 import { sizeText, visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { place } from "../base/place";
-import { problemText } from "../connection/api";
-import { cairn } from "../connection/connection";
+import { operationsMax } from "../connection/write_limits";
 import { EndsWith } from "../parts/ends_with";
 import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
-import { deleted_together_max, Deletion } from "./deletion";
+import { useRead } from "../parts/use_read";
+import { ReadFailure } from "../past/read_failure";
+import { countFolder, deleteFolder, type FolderCount } from "./deletion";
+import { createdText } from "./left_behind";
 import { commandLine, commentOption, TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
-import { tell } from "../parts/toast";
+import { NeedsSteps, WriteLog } from "./write_log";
 
 /** For more values, the person has to type the folder's name. */
 const clicked_away_max = 20;
@@ -22,7 +24,7 @@ function confirmationOf(prefix: string): string {
   return /^[!-~]{1,60}$/.test(prefix) ? prefix : "delete";
 }
 
-function Consequences({ prefix, usage: { values, bytes } }: { prefix: string; usage: Usage }) {
+function Consequences({ prefix, usage: { values, bytes }, in_steps }: { prefix: string; usage: Usage; in_steps: boolean }) {
   if (values === 0) return <p>This folder has no values.</p>;
   return (
     <>
@@ -32,48 +34,57 @@ function Consequences({ prefix, usage: { values, bytes } }: { prefix: string; us
       </p>
       {place.get().search && <p class="warn">Your search doesn't limit this. To delete only its matches, select them in the list.</p>}
       <p>
-        {values > deleted_together_max
-          ? `More than ${count(deleted_together_max)} values take several steps. Other clients can see a part of the folder meanwhile, and what they write there is deleted, too.`
-          : "They are deleted at once."}{" "}
+        {in_steps
+          ? "These values take several steps, so other clients can see a part of the folder. It stops at a value that has changed meanwhile."
+          : "They are deleted at once. If the folder changes first, nothing is deleted."}{" "}
         You can revert the folder while the history has these values, except those with a TTL or a lease. To keep them longer, export it first.
       </p>
     </>
   );
 }
 
+/** Counts the folder, and deletes what it has counted. After a failure it counts again. */
+function useDeletion({ prefix, onClose }: FolderDialogProps, obstacle: string) {
+  const task = useTask();
+  const [log] = useState(() => new WriteLog());
+  const read = useRead(prefix, async (signal) => ((await log.recover(signal)) ? undefined : countFolder(prefix, signal)));
+  const was_hindered = useRef(false);
+  useEffect(() => {
+    if (was_hindered.current && !obstacle && !read.result) read.again();
+    was_hindered.current = obstacle !== "";
+  }, [obstacle]);
+  const [needs_steps, setNeedsSteps] = useState(false);
+  const in_steps = needs_steps || (read.result?.values ?? 0) > operationsMax();
+  const start = (usage: FolderCount, comment: string | undefined) => task.start(async (stop, show) => {
+    const total = usage.values;
+    const summary = () => `Deleted ${counted(log.written, "value")}.`;
+    const finish = async () => {
+      const others = total - log.done;
+      const ended = others > 0 ? ` ${count(others)} more ended with their lease or otherwise.` : "";
+      log.tell(summary() + ended + (await createdText(prefix)));
+      onClose();
+    };
+    const progress = (done: string) => `Deleted ${done} of ${counted(total, "value")}.`;
+    const subject = `The deletion of ${visibleName(prefix)}`;
+    const attempt = { subject, total, show: in_steps ? show : undefined, summary, progress, untouched: "Nothing was deleted.", finish };
+    await log.attempt(attempt, () => deleteFolder(log, prefix, usage, { in_steps, comment, stop })).catch((error: unknown) => {
+      if (error instanceof NeedsSteps) setNeedsSteps(true);
+      else read.again();
+      throw error;
+    });
+  });
+  return { task, read, in_steps, start };
+}
+
 export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
-  const [usage, setUsage] = useState<Usage | null>(null);
   const [typed, setTyped] = useState("");
   const [has_looked, setLooked] = useState(false);
-  const task = useTask();
   const obstacle = useObstacle();
+  const { task, read, in_steps, start } = useDeletion({ prefix, onClose }, obstacle);
+  const usage = read.result;
   const { comment, is_valid, field } = useComment();
-  const countNow = async () => {
-    const now = await cairn.usage(prefix);
-    setUsage(now);
-    return now.values;
-  };
-  useEffect(() => {
-    if (!usage && !obstacle) void task.start(() => countNow().then(() => ""));
-  }, [obstacle]);
-
   const is_typed = typed.trim() === confirmationOf(prefix);
-  const run = async (stop: AbortSignal, show: (done: number, total: number) => void) => {
-    const values = await countNow();
-    if (values > clicked_away_max && !is_typed) throw new Error("The folder has grown meanwhile. Nothing was deleted.");
-    const deletion = new Deletion(cairn, prefix, stop, (deleted) => show(deleted, values), comment);
-    if (values > deleted_together_max) show(0, values);
-    await deletion.run(values).catch((error: unknown) => {
-      if (deletion.deleted === 0) throw error;
-      // Without a new count the old one stays, and the next attempt counts first.
-      countNow().catch(() => {});
-      throw new Error(`${problemText(error)} Deleted ${count(deletion.deleted)} of ${counted(values, "value")}.`);
-    });
-    const others = values - deletion.deleted;
-    tell(`Deleted ${counted(deletion.deleted, "value")}.${others > 0 ? ` ${count(others)} more ended with their lease or otherwise.` : ""}`, deletion.indexes);
-    onClose();
-  };
-  const must_type = usage !== null && usage.values > clicked_away_max;
+  const must_type = usage !== undefined && usage.values > clicked_away_max;
   const is_ready = Boolean(usage?.values) && has_looked && (is_typed || !must_type) && !task.is_busy && !obstacle && is_valid;
   const close = task.progress ? task.stop : onClose;
   return (
@@ -81,11 +92,12 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          if (is_ready) void task.start(run);
+          if (is_ready && usage) void start(usage, comment);
         }}
       >
         <div class="dialog-body">
-          {usage ? <Consequences prefix={prefix} usage={usage} /> : task.is_busy && <p class="note">Counting…</p>}
+          {usage && <Consequences {...{ prefix, usage, in_steps }} />}
+          {!usage && !obstacle && (read.error === undefined ? <p class="note">Counting…</p> : <ReadFailure {...read} />)}
           {Boolean(usage?.values) && !task.progress && <EndsWith prefix={prefix} onShown={() => setLooked(true)} />}
           {obstacle && <p class="warn">{obstacle} Nothing can be deleted now.</p>}
           {must_type && <Confirmation word={confirmationOf(prefix)} typed={typed} onType={setTyped} />}

@@ -1,91 +1,88 @@
-// Deletes a folder of any size. One request takes 10,000 values, so a larger folder goes in parts.
-import type { BaseClient } from "cairn-client/client";
+// Deletes values on the condition that they are still what the person has seen.
 import { hasStatus } from "cairn-client/error";
-import { withQuery } from "cairn-client/requests";
-import { deletePrefix } from "../connection/connection";
-import { step_operations } from "../connection/write_limits";
+import type { Operation } from "cairn-client/requests";
+import { cairn } from "../connection/connection";
+import { readPage } from "../connection/lease_reads";
+import { operationsMax } from "../connection/write_limits";
+import { namesText } from "./node_plan";
+import { NeedsSteps, type WriteLog, type WriteOptions } from "./write_log";
 
-export const deleted_together_max = 10_000;
-
-/** In whole characters. */
-function commonStart(one: string, other: string): string[] {
-  const [ones, others] = [[...one], [...other]];
-  const end = ones.findIndex((character, i) => character !== others[i]);
-  return end < 0 ? ones : ones.slice(0, end);
+/** A value as the list showed it. */
+export interface Seen {
+  name: string;
+  index: number;
 }
 
-export class Deletion {
-  deleted = 0;
-  /** The index of each write so far. */
-  readonly indexes: number[] = [];
-  /** The last prefix that had too many values for one request. */
-  private crowded: string;
+const page_max = 1000;
 
-  /** `stop` lets the current request end, so that the count is right. */
-  constructor(
-    private readonly client: BaseClient,
-    private readonly folder: string,
-    private readonly stop: AbortSignal,
-    private readonly onProgress: (deleted: number) => void,
-    private readonly comment?: string,
-  ) {
-    this.crowded = folder;
+export function deletionsOf(values: readonly Seen[]): Operation[] {
+  return values.map(({ name, index }) => ({ delete: { name, index } }));
+}
+
+export class Changed extends Error {
+  constructor(values: readonly { name: string }[]) {
+    super(`${namesText(values.map(({ name }) => name))} ${values.length > 1 ? "have" : "has"} changed meanwhile.`);
   }
+}
 
-  /** `expected`: the number of values. It bounds the work, because writers could stay ahead forever. */
-  async run(expected: number): Promise<void> {
-    if (await this.deletePrefix(this.folder)) return;
-    let after: string | undefined;
-    for (let pages = 2 * Math.ceil(expected / step_operations) + 100; pages > 0; pages -= 1) {
-      const path = withQuery("/v1/values", { prefix: this.folder, keys_only: "true", limit: step_operations, after });
-      const page = (await this.client.request({ method: "GET", path })) as { values: { name: string }[]; next?: string };
-      await this.deletePage(page.values.map(({ name }) => name));
-      after = page.next;
-      if (after === undefined) break;
-    }
-    // This takes what others have written meanwhile.
-    if (!(await this.deletePrefix(this.folder))) throw new Error("Other clients keep writing here. Stop them, and try again.");
-  }
-
-  /** If the names share more than the crowded prefix, one request also deletes those of later pages. */
-  private async deletePage(names: string[]): Promise<void> {
-    const shared = commonStart(names[0] ?? "", names[names.length - 1] ?? "");
-    for (let size = commonStart(shared.join(""), this.crowded).length + 1; size <= shared.length; size += 1) {
-      const prefix = shared.slice(0, size).join("");
-      if (prefix.startsWith(this.folder) && (await this.deletePrefix(prefix))) return;
-      this.crowded = prefix;
-    }
-    await this.deleteNames(names);
-  }
-
-  /** Leases may have too many values together, but one alone never has. */
-  private async deleteNames(names: string[]): Promise<void> {
-    if (names.length === 0) return;
-    const is_done = await this.send(async () => {
-      const { results, index } = await this.client.txn(names.map((name) => ({ delete: { name } })), { comment: this.comment });
-      return { deleted: results.filter((result) => result.deleted).length, index };
-    });
-    if (is_done || names.length === 1) return;
-    await this.deleteNames(names.slice(0, names.length >> 1));
-    await this.deleteNames(names.slice(names.length >> 1));
-  }
-
-  private deletePrefix(prefix: string): Promise<boolean> {
-    return this.send(() => deletePrefix(prefix, this.comment));
-  }
-
-  /** False: it is too much for one request. */
-  private async send(request: () => Promise<{ deleted: number; index: number }>): Promise<boolean> {
-    this.stop.throwIfAborted();
+/** In one transaction, without the values that are gone. */
+async function deleteTogether(log: WriteLog, values: readonly Seen[], comment: string | undefined): Promise<void> {
+  for (let left = values; left.length > 0; ) {
+    const changes = left.map(({ name }) => ({ name, type: "deleted" as const }));
+    const since = left.reduce((newest, { index }) => Math.max(newest, index), 0);
+    const request = async () => ({ changes, index: (await cairn.txn(deletionsOf(left), { comment, prevValues: false })).index });
     try {
-      const { deleted, index } = await request();
-      this.deleted += deleted;
-      if (deleted > 0) this.indexes.push(index);
+      await log.send({ changes, is_step: false, comment, since }, request);
+      return;
     } catch (error) {
-      if (hasStatus(error, 409, 413)) return false;
-      throw error;
+      if (!hasStatus(error, 412) || !error.failed?.length) throw error;
+      const changed = error.failed.filter(({ currentIndex }) => currentIndex);
+      if (changed.length > 0) throw new Changed(changed);
+      const gone = new Set(error.failed.map(({ operation }) => operation));
+      left = left.filter((_, i) => !gone.has(i));
     }
-    this.onProgress(this.deleted);
-    return true;
   }
+}
+
+/** In one transaction if the node takes that. */
+export async function deleteValues(log: WriteLog, values: readonly Seen[], options: WriteOptions): Promise<void> {
+  options.stop.throwIfAborted();
+  try {
+    await deleteTogether(log, values, options.comment);
+  } catch (error) {
+    // 409: too many values are tied to these. One lease alone never has too many.
+    if (!hasStatus(error, 409, 413) || error.outcome === "unknown" || values.length === 1) throw error;
+    if (!options.in_steps) throw new NeedsSteps(error);
+    await deleteValues(log, values.slice(0, values.length >> 1), options);
+    await deleteValues(log, values.slice(values.length >> 1), options);
+  }
+}
+
+export interface FolderCount {
+  values: number;
+  bytes: number;
+  /** The count has every value that was written up to this index. */
+  index: number;
+}
+
+export async function countFolder(prefix: string, signal: AbortSignal): Promise<FolderCount> {
+  const first = await readPage({ prefix, keys_only: "true", limit: 1 }, signal);
+  return { ...(await cairn.usage(prefix, { signal })), index: first.index ?? first.values[0]?.index ?? 0 };
+}
+
+/** Stops at a value that is newer than the count. It holds only the names of one transaction, so the folder can have any size. */
+export async function deleteFolder(log: WriteLog, prefix: string, counted: FolderCount, options: WriteOptions): Promise<void> {
+  let after: string | undefined;
+  do {
+    const values: Seen[] = [];
+    const values_max = options.in_steps ? operationsMax() : Infinity;
+    do {
+      const page = await readPage({ prefix, keys_only: "true", limit: Math.min(page_max, values_max - values.length), after }, options.stop);
+      const newer = page.values.filter(({ index }) => index > counted.index);
+      if (newer.length > 0) throw new Changed(newer);
+      values.push(...page.values);
+      after = page.next;
+    } while (after !== undefined && values.length < values_max);
+    await deleteValues(log, values, options);
+  } while (after !== undefined);
 }

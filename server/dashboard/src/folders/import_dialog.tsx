@@ -1,8 +1,7 @@
 // Imports a file into a folder: it compares first, and then writes only what the preview showed.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
-import { count, counted } from "../base/format";
-import { problemText } from "../connection/api";
+import { capitalized, count, counted } from "../base/format";
 import { CommentField, useComment } from "../parts/comment";
 import { Dialog } from "../parts/dialog";
 import { useHiddenRowsQuestion, usePaging } from "../parts/out_of_sight";
@@ -11,36 +10,31 @@ import { becomesPermanent, compareImport, syncOf, type Comparison } from "./impo
 import { needsCommand, placeEntries, sourcesOf, type Source } from "./import_plan";
 import { hiddenItems, ImportPreview, type Filter } from "./import_preview";
 import type { Fault } from "./import_text";
-import { applyPlan, NeedsSteps, Unconfirmed, type ApplyOptions } from "./node_plan";
+import { applyPlan } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type Task, type FolderDialogProps } from "./task";
-import { tell } from "../parts/toast";
+import { NeedsSteps, WriteLog, type ShowProgress, type WriteOptions } from "./write_log";
 
-type ReportProgress = (done: number, total: number) => void;
-
-type WriteOptions = Omit<ApplyOptions, "onWrite"> & { replaces: boolean; show: ReportProgress };
+interface ImportOptions extends WriteOptions {
+  prefix: string;
+  replaces: boolean;
+  show: ShowProgress;
+  onDone(): void;
+}
 
 /** Sends only the entries that it writes, so that changes of the other values don't stop it. */
-async function write({ written: entries, plan }: Comparison, { replaces, show, ...options }: WriteOptions): Promise<void> {
+function write(log: WriteLog, { written: entries, plan }: Comparison, { prefix, replaces, show, onDone, ...options }: ImportOptions): Promise<void> {
   const total = entries.length;
-  const indexes: number[] = [];
-  let written = 0;
-  const onWrite: ApplyOptions["onWrite"] = (changes, index) => {
-    written += changes.length;
-    indexes.push(index);
-    if (options.in_steps) show(written, total);
+  const summary = () => `Imported ${counted(log.written, "value")}.`;
+  const finish = () => {
+    const expired = total - log.done;
+    log.tell(`${summary()}${expired > 0 ? ` Skipped ${count(expired)} that expired after the preview.` : ""}`);
+    onDone();
   };
-  if (options.in_steps) show(0, total);
-  try {
-    const request = { ...syncOf(entries, replaces), plannedAt: plan?.request.plannedAt };
-    await applyPlan(request, new Set(entries.map(({ name }) => name)), { ...options, onWrite });
-  } catch (error) {
-    if (error instanceof NeedsSteps) throw error;
-    const sure = error instanceof Unconfirmed ? "At least " : "";
-    const done = written > 0 ? `${sure}${count(written)} of ${counted(total, "value")} were written.` : sure ? "" : "Nothing was written.";
-    throw new Error(`${problemText(error)} ${done}`, { cause: error });
-  }
-  const expired = total - written;
-  tell(`Imported ${counted(written, "value")}.${expired > 0 ? ` Skipped ${count(expired)} that expired after the preview.` : ""}`, indexes);
+  const subject = `The import of ${counted(total, "value")}${prefix && ` into ${visibleName(prefix)}`}`;
+  const progress = (done: string) => `${capitalized(done)} of ${counted(total, "value")} were written.`;
+  const request = { ...syncOf(entries, replaces), plannedAt: plan?.request.plannedAt };
+  const attempt = { subject, total, show: options.in_steps ? show : undefined, summary, progress, finish };
+  return log.attempt(attempt, () => applyPlan(log, request, entries, options));
 }
 
 interface Progress {
@@ -59,7 +53,8 @@ interface Progress {
 /** The steps from a file to its comparison with the cluster. */
 function useComparison(prefix: string, task: Task, obstacle: string) {
   const [state, setState] = useState<Progress>({});
-  const compareIn = async (file: ChosenFile, wanted: Source | undefined, replaces: boolean, stop: AbortSignal, show: ReportProgress) => {
+  const log = useRef(new WriteLog());
+  const compareIn = async (file: ChosenFile, wanted: Source | undefined, replaces: boolean, stop: AbortSignal, show: ShowProgress) => {
     const sources = sourcesOf(file.entries, prefix);
     const source = wanted === undefined ? (sources[0] ?? null) : wanted;
     const choices = { file, sources, source, replaces };
@@ -67,6 +62,7 @@ function useComparison(prefix: string, task: Task, obstacle: string) {
     setState({ ...choices, faults: file.faults });
     if (file.entries.length === 0) return;
     if (obstacle) throw new Error(`${obstacle} The file can't be compared now.`);
+    if (await log.current.recover(stop)) return;
     const comparison = await compareImport(placeEntries(file.entries, prefix, source), replaces, stop, show);
     stop.throwIfAborted();
     setState(comparison.faults.length > 0 ? { ...choices, faults: comparison.faults } : { ...choices, comparison });
@@ -80,13 +76,14 @@ function useComparison(prefix: string, task: Task, obstacle: string) {
     // The consent to replace values was for the earlier file.
     choose: (chosen: File) => {
       setState({});
+      log.current = new WriteLog();
       void task.start(async (stop, show) => compareIn(await readChosen(chosen), undefined, false, stop, show));
     },
     compare: (source = state.source, is_replacing = replaces) => file && void task.start((stop, show) => compareIn(file, source, is_replacing, stop, show)),
     write: (comment: string | undefined, onDone: () => void) => {
       if (!comparison) return;
       setState({ ...state, is_used: true });
-      void task.start((stop, show) => write(comparison, { replaces, in_steps, comment, stop, show }).then(onDone, (error: unknown) => {
+      void task.start((stop, show) => write(log.current, comparison, { prefix, replaces, in_steps, comment, stop, show, onDone }).catch((error: unknown) => {
         if (error instanceof NeedsSteps) setState({ ...state, needs_steps: true });
         throw error;
       }));

@@ -5,8 +5,9 @@ import { planPage, type PlanPage, type PlannedChange, type PlanRequest, type Pos
 import { visibleName } from "../base/bytes";
 import { count } from "../base/format";
 import { currentNodes } from "../connection/connection";
-import { isTooLarge, too_large_text } from "../connection/write_limits";
+import { isTooLarge } from "../connection/write_limits";
 import { syncSender } from "./sync_slices";
+import { NeedsSteps, type WriteLog, type WriteOptions } from "./write_log";
 
 /** What the node says about applying a request. */
 export interface Forecast {
@@ -65,69 +66,56 @@ export async function forecast(request: PlanRequest, signal: AbortSignal, onPage
   }
 }
 
-/** The preview promised one transaction, so the person must agree to several. */
-export class NeedsSteps extends Error {
-  constructor(cause?: unknown) {
-    super(too_large_text, { cause });
-  }
-}
-
-/** A write that got no response, and may have been applied. */
-export class Unconfirmed extends CairnError {}
-
-export interface ApplyOptions {
-  /** The person has agreed to several transactions. */
-  in_steps: boolean;
-  comment: string | undefined;
-  /** Lets the current write end, so that the count is right. */
-  stop: AbortSignal;
-  onWrite(changes: PlannedChange[], index: number): void;
-}
+/** The content that a preview has shown for each name that it changes. */
+type Shown = readonly Pick<PlannedChange, "name" | "value">[];
 
 /**
  * Repeats the dry run, and throws unless it changes the names that the person has seen. The writes can't replace this:
  * each step checks only its own names, and a value doesn't change when it becomes a lease.
  */
-async function review(request: PlanRequest, seen: ReadonlySet<string>, stop: AbortSignal) {
+async function review(request: PlanRequest, shown: Shown, stop: AbortSignal) {
+  const seen = new Map(shown.map(({ name, value }) => [name, value]));
   const changes: PlannedChange[] = [];
   const expired = new Set<string>();
   const current = await forecast(request, stop, (page) => {
-    changes.push(...page.changes.map(({ name, type, target }) => ({ name, type, target })));
+    for (const { name, type, target, movedTo } of page.changes) {
+      changes.push({ name, type, target, movedTo, value: seen.get(name) });
+    }
     // An import goes on without the values that have expired meanwhile, or whose leases have.
     const skipped = request.action === "sync" ? page.skipped : [];
     for (const { name, reason, lease } of skipped) if (reason === "expired" || lease !== undefined) expired.add(name);
   });
   if (current.refusal) throw current.refusal;
-  const lost = [...seen].filter((name) => !current.names.has(name) && !expired.has(name));
+  const lost = [...seen.keys()].filter((name) => !current.names.has(name) && !expired.has(name));
   const changed = [...lost, ...[...current.names].filter((name) => !seen.has(name))];
   if (changed.length > 0) throw new Error(changedText(changed));
   return { ...current, changes };
 }
 
-function writeFailure(error: unknown): never {
-  throw error instanceof CairnError && error.outcome === "unknown" ? new Unconfirmed(error.message, error) : reworded(error);
-}
-
-/** Writes what a preview has shown. `request` has that preview's `plannedAt`, and `seen` has the names that it changes. */
-export async function applyPlan(request: PlanRequest, seen: ReadonlySet<string>, options: ApplyOptions): Promise<void> {
-  const { in_steps, comment, stop, onWrite } = options;
-  const current = await review({ ...request, comment }, seen, stop);
+/** Writes what a preview has shown. `request` has that preview's `plannedAt`. */
+export async function applyPlan(log: WriteLog, request: PlanRequest, shown: Shown, options: WriteOptions): Promise<void> {
+  const { in_steps, comment, stop } = options;
+  const current = await review({ ...request, comment }, shown, stop);
+  const intent = { changes: current.changes, is_step: in_steps, comment, since: current.request.plannedAt ?? 0 };
   if (!in_steps) {
     if (current.needs_steps) throw new NeedsSteps();
     stop.throwIfAborted();
-    const { index, changes, truncated } = await planPage(currentNodes(), current.request).catch((error: unknown) => {
-      if (isTooLarge(error)) throw new NeedsSteps(error);
-      return writeFailure(error);
+    const write = async () => {
+      const { index, changes, truncated } = await planPage(currentNodes(), current.request);
+      // The response to a retry can lack the lists.
+      return { index, changes: truncated && changes.length === 0 ? current.changes : changes };
+    };
+    await log.send(intent, write).catch((error: unknown) => {
+      throw isTooLarge(error) ? new NeedsSteps(error) : reworded(error);
     });
-    // The response to a retry can lack the lists.
-    if (index !== undefined) onWrite(truncated && changes.length === 0 ? current.changes : changes, index);
     return;
   }
   const send = senderOf(current.request);
   for (let position: Position = { steps: current.steps }; position.steps !== undefined; ) {
     stop.throwIfAborted();
-    const { index, changes, steps, next } = await send(position).catch(writeFailure);
-    if (index !== undefined) onWrite(changes, index);
+    const { steps, next } = await log.send(intent, () => send(position)).catch((error: unknown) => {
+      throw reworded(error);
+    });
     position = { steps, after: next };
   }
 }

@@ -7,6 +7,7 @@ import { connection } from "../connection/connection";
 import { nameWord, shellWord, targetOptions } from "../connection/curl";
 import { useLacksLeader } from "../connection/leader";
 import { recount } from "./usage";
+import type { ShowProgress } from "./write_log";
 
 export interface Task {
   is_busy: boolean;
@@ -15,7 +16,7 @@ export interface Task {
   /** Null: it hasn't ended. */
   result: { text: string; is_bad: boolean } | null;
   /** `work` may return a result to show. It has to look at `stop`, which also aborts when the dialog closes. */
-  start(work: (stop: AbortSignal, show: (done: number, total: number) => void) => Promise<string | void>): Promise<void>;
+  start(work: (stop: AbortSignal, show: ShowProgress) => Promise<string | void>): Promise<void>;
   stop(): void;
 }
 

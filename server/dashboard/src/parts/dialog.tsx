@@ -104,11 +104,11 @@ export function Confirm({ title, children, action, dangerous, disabled, leaderle
     setResult(null);
     try {
       const outcome = await (leaderless ? run() : withLeader(run, is_uncertain.current));
-      const { text, indexes } = typeof outcome === "string" ? { text: outcome, indexes: [] } : outcome;
-      if (text && !stays) tell(text, indexes);
+      const { text, indexes, ...details }: Done = typeof outcome === "string" ? { text: outcome, indexes: [] } : outcome;
+      if (text && !stays) tell(text, indexes, details);
       setResult({ text: stays ? text : "", bad: false });
     } catch (error) {
-      is_uncertain.current ||= mayBeApplied(error);
+      is_uncertain.current ||= mayBeApplied(error) || (error instanceof Error && mayBeApplied(error.cause));
       setResult({ text: problemText(error), bad: true });
     }
     setBusy(false);

@@ -69,6 +69,11 @@ export function timeText(time: string | number): string {
   return new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace("T", " ");
 }
 
+/** For a node's error about a moment, whose times are in UTC. */
+export function withLocalTimes(message: string): string {
+  return message.replace(/(?<= )\d{4}-\d\d-\d\dT[\d:.]+Z(?=[ .,:]|$)/g, timeText);
+}
+
 /** The moment as a field shows it. parseMoment() reads that back, to the second. */
 export function typedMoment(moment: string): string {
   if (duration.test(moment)) return `${moment} ago`;

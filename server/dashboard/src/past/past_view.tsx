@@ -5,7 +5,7 @@ import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { curlLine } from "../connection/curl";
 import { mayRead, mayWriteBelow } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { credentialWord, useGrants } from "../connection/session";
 import { readPage } from "../connection/lease_reads";
 import { ChangedCell } from "../parts/changed_cell";
 import { copyAndTell } from "../parts/copy";
@@ -160,6 +160,7 @@ function PastFolder({ place, trail }: { place: Place; trail: Trail }) {
             Revert to this…
           </button>
         )}
+        {!may_write && <p class="note">Your {credentialWord()} can't change these values, so you can't revert them.</p>}
       </div>
       {listing?.other_index !== undefined && <Doubt place={place} index={listing.index} other_index={listing.other_index} />}
       <div class="split">

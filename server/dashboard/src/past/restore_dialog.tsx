@@ -5,22 +5,22 @@ import type { Conflict } from "cairn-client/error";
 import type { Plan, PlanEntry, PlannedChange } from "cairn-client/plans";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
-import { problemText } from "../connection/api";
-import { applyPlan, namesText, NeedsSteps, Unconfirmed, type ApplyOptions } from "../folders/node_plan";
+import { follow } from "../folders/follow";
+import { applyPlan, namesText } from "../folders/node_plan";
 import type { Preview } from "../folders/plan_preview";
-import { commandLine, commentOption, TaskStatus, useObstacle, useTask } from "../folders/task";
-import { follow } from "../folders/transfer";
+import { TaskStatus, useObstacle, useTask } from "../folders/task";
+import { NeedsSteps, WriteLog } from "../folders/write_log";
 import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import type { Done } from "../parts/last_change";
 import { useHiddenRowsQuestion, usePaging, type HiddenRow } from "../parts/out_of_sight";
-import { tell } from "../parts/toast";
 import { movedText } from "../parts/value_marks";
 import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
 import { useRead } from "../parts/use_read";
-import { readOwnUndo, readRestore, type Restore } from "./restore_preview";
+import { restoreCommand } from "./restore_command";
+import { readOwnUndo, readRestore, revertInstead, unrevertedText, type Restore, type RestoreRequest } from "./restore_preview";
 
 /** The list has this order, with the actions that can do harm first. */
 const actions = {
@@ -105,13 +105,15 @@ function leftOutText(plan: Plan): string {
   return [...new Set(leftOut(plan).map(({ reason }) => skip_texts[reason]))].filter(Boolean).join(" ");
 }
 
-function conflictText({ conflicts, changes }: Plan): string {
+function conflictText(preview: Preview): string {
+  const { conflicts, changes } = preview;
+  const revert = revertInstead(preview) ? "revert these names to what they were before it" : "view each of its folders before this write and revert it";
   const only = conflicts.filter(isOnlyCopy).map(({ name }) => name);
   const newer = conflicts.filter((conflict) => !isOnlyCopy(conflict)).map(({ name }) => name);
   const parts = [
     newer.length > 0 && `${namesText(newer)} ${newer.length > 1 ? "have" : "has"} changed since. Undo never overwrites a newer change.`,
     only.length > 0 && `Undo keeps ${namesText(only)}, because it would delete the only copy of a value.`,
-    `${changes.length > 0 ? "You can undo the rest, or" : "To undo it anyway,"} view the folder before this write and revert it.`,
+    `${changes.length > 0 ? "You can undo the rest, or" : "To undo it anyway,"} ${revert}.`,
   ];
   return parts.filter(Boolean).join(" ");
 }
@@ -150,47 +152,26 @@ function Outlook({ restore: { preview, refusal, needs_command }, in_steps, comma
   );
 }
 
-function doneText(preview: Preview, written: number, indexes: readonly number[]): string {
+function doneText(preview: Preview, { written, indexes }: WriteLog): string {
   const where = indexes.length === 1 ? `in a new write at index ${indexes[0]}` : `in ${count(indexes.length)} transactions`;
-  const left_out = leftOut(preview).length + preview.conflicts.length;
-  return `${preview.request.action === "undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
-}
-
-async function write(preview: Preview, options: Omit<ApplyOptions, "onWrite">, show: (done: number, total: number) => void): Promise<void> {
-  const total = preview.changes.length;
-  const indexes: number[] = [];
-  let written = 0;
-  const onWrite: ApplyOptions["onWrite"] = (changes, index) => {
-    written += changes.length;
-    indexes.push(index);
-    if (options.in_steps) show(written, total);
-  };
-  if (options.in_steps) show(0, total);
-  try {
-    await applyPlan(preview.request, preview.names, { ...options, onWrite });
-  } catch (error) {
-    if (error instanceof NeedsSteps) throw error;
-    const none = error instanceof Unconfirmed ? "" : " Nothing was written.";
-    const state = written > 0 ? ` Changed ${count(written)} of ${counted(total, "value")}. To finish, compare again.` : none;
-    throw new Error(problemText(error) + state, { cause: error });
-  }
-  tell(doneText(preview, written, indexes), indexes);
+  return `${preview.request.action === "undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.`;
 }
 
 interface Props {
   title: string;
   verb: "Undo" | "Revert";
-  /** Returns the command line with these further options. */
-  command(options: string): string;
   read(signal: AbortSignal): Promise<Restore>;
+  /** After a failure, the palette still offers this undo, so that it can be finished. */
+  keeps_offer?: boolean;
   onDone?(): void;
   onClose(): void;
   children: ComponentChildren;
 }
 
 /** The steps from a plan to its writes. A preview is written at most once. */
-function useRestore({ command, read: readPlan, onDone, onClose }: Props, comment: string | undefined) {
-  const read = useRead(command(""), readPlan);
+function useRestore({ title, verb, read: readPlan, keeps_offer, onDone, onClose }: Props, comment: string | undefined) {
+  const [log] = useState(() => new WriteLog());
+  const read = useRead(title, async (signal) => ((await log.recover(signal)) ? undefined : readPlan(signal)));
   const restore = read.result;
   const task = useTask();
   const [attempt, setAttempt] = useState<{ restore: Restore; is_used: boolean; needs_steps: boolean }>();
@@ -199,18 +180,30 @@ function useRestore({ command, read: readPlan, onDone, onClose }: Props, comment
   const start = () => void task.start(async (stop, show) => {
     if (!restore?.preview) return;
     setAttempt({ restore, is_used: true, needs_steps });
-    await write(restore.preview, { in_steps, comment, stop }, show).catch((error: unknown) => {
+    const { preview } = restore;
+    const { request, changes, conflicts } = preview;
+    const total = changes.length;
+    const summary = () => doneText(preview, log);
+    const finish = async () => {
+      const left_out = leftOut(preview).length + conflicts.length;
+      log.tell(`${summary()}${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}${await unrevertedText(preview)}`);
+      onClose();
+      onDone?.();
+    };
+    const subject = `The ${verb.toLowerCase()} of ${namesText(changes.map(({ name }) => name))}`;
+    const progress = (done: string) => `Changed ${done} of ${counted(total, "value")}.`;
+    const wording = { subject, summary, progress, advice: "To finish, compare again." };
+    const apply = () => applyPlan(log, request, changes, { in_steps, comment, stop });
+    await log.attempt({ ...wording, total, show: in_steps ? show : undefined, keeps_offer, finish }, apply).catch((error: unknown) => {
       if (error instanceof NeedsSteps) setAttempt({ restore, is_used: false, needs_steps: true });
       throw error;
     });
-    onClose();
-    onDone?.();
   });
   return { read, in_steps, start, is_used, is_first: !attempt, task: { ...task, result: is_used || needs_steps ? task.result : null } };
 }
 
-function RestoreDialog(props: Props) {
-  const { title, verb, onClose, children } = props;
+function PlanDialog(props: Props & { onRevert?(request: RestoreRequest): void }) {
+  const { title, verb, onRevert, onClose, children } = props;
   const { comment, is_valid, field } = useComment();
   const { read, in_steps, start, is_used, is_first, task } = useRestore(props, comment);
   const restore = read.result;
@@ -219,7 +212,8 @@ function RestoreDialog(props: Props) {
   const is_possible = restore !== undefined && !restore.refusal && total > 0;
   const has_conflicts = Boolean(restore?.preview?.conflicts.length);
   const has_failed = is_used && task.result?.is_bad;
-  const command = props.command(`${has_conflicts ? " --skip-conflicts" : ""}${commentOption(comment)}`);
+  const command = restore?.request ? restoreCommand(restore.request, has_conflicts, comment) : "";
+  const revert = useMemo(() => restore?.preview && revertInstead(restore.preview), [restore]);
   useEffect(() => {
     const is_complete = restore?.preview && !has_conflicts && leftOut(restore.preview).length === 0;
     if (restore?.is_confirmed && is_possible && is_complete && is_first && !obstacle && !in_steps) start();
@@ -250,7 +244,12 @@ function RestoreDialog(props: Props) {
             {action}
           </button>
         )}
-        <CopyButton label="Copy as command" text={() => command} />
+        {revert && !is_used && (
+          <button type="button" onClick={() => onRevert?.(revert)}>
+            Revert these names…
+          </button>
+        )}
+        {command && <CopyButton label="Copy as command" text={() => command} />}
         <button type="button" autofocus onClick={close}>
           {task.is_busy ? "Stop" : "Cancel"}
         </button>
@@ -260,12 +259,23 @@ function RestoreDialog(props: Props) {
   );
 }
 
+/** An undo with conflicts can give way to a revert of its names. */
+function RestoreDialog(props: Props) {
+  const [revert, setRevert] = useState<RestoreRequest>();
+  if (!revert) return <PlanDialog key="first" {...props} onRevert={setRevert} />;
+  const title = `Revert ${namesText(revert.names ?? [])}?`;
+  return (
+    <PlanDialog key="revert" title={title} verb="Revert" read={(signal) => readRestore(revert, signal)} onDone={props.onDone} onClose={props.onClose}>
+      Only these names become what they were before the write. This overwrites their newer changes.
+    </PlanDialog>
+  );
+}
+
 export function UndoDialog({ index, onClose }: { index: number; onClose(): void }) {
   return (
     <RestoreDialog
       title={`Undo the write at index ${index}?`}
       verb="Undo"
-      command={(options) => commandLine("undo", String(index), options)}
       read={(signal) => readRestore({ action: "undo", indexes: [index] }, signal)}
       onClose={onClose}
     >
@@ -280,7 +290,7 @@ export function UndoOwnChange({ change, onClose }: { change: Done; onClose(): vo
     <RestoreDialog
       title="Undo your change?"
       verb="Undo"
-      command={(options) => commandLine("undo", change.indexes.map(String), options)}
+      keeps_offer
       read={(signal) => readOwnUndo(change, signal)}
       onDone={() => change.way_back && follow(change.way_back)}
       onClose={onClose}
@@ -303,7 +313,6 @@ export function RevertDialog({ prefix, index, label, onClose }: RevertProps) {
     <RestoreDialog
       title={`Revert ${visibleName(prefix) || "all names"}?`}
       verb="Revert"
-      command={(options) => (prefix ? commandLine("revert", prefix, ` --to ${index}${options}`) : commandLine("revert --all --to", String(index), options))}
       read={(signal) => readRestore({ action: "revert", to: index, ...(prefix ? { prefix } : { all: true }) }, signal)}
       onClose={onClose}
     >

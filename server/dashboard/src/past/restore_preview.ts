@@ -1,5 +1,10 @@
 // Reads the node's plan for an undo or a revert, without the names that have a conflict.
+import { isMissing } from "cairn-client/error";
 import type { PlanRequest } from "cairn-client/plans";
+import { mayRead } from "../connection/rights";
+import { session } from "../connection/session";
+import { commonFolder } from "../folders/import_plan";
+import { check_timeout, leftBehindText } from "../folders/left_behind";
 import { forecast } from "../folders/node_plan";
 import { readPreview, type Preview } from "../folders/plan_preview";
 import type { Done } from "../parts/last_change";
@@ -8,7 +13,11 @@ import { readChanges } from "./reading";
 /** How far the page's idea of the cluster's clock can be off. */
 const clock_error_ms = 3000;
 
+export type RestoreRequest = PlanRequest & { action: "undo" | "revert" };
+
 export interface Restore {
+  /** Missing: there is nothing to plan. */
+  request?: RestoreRequest;
   /** Null: there is none, and `refusal` says why. */
   preview: Preview | null;
   /** Why it can't be written; empty: it can. */
@@ -35,10 +44,34 @@ async function readWithoutConflicts(request: PlanRequest, signal: AbortSignal): 
   return { ...rest, ...others, conflicts, skipped: rest.skipped.filter(isOther) };
 }
 
-export async function readRestore(request: PlanRequest, signal: AbortSignal): Promise<Restore> {
+export async function readRestore(request: RestoreRequest, signal: AbortSignal): Promise<Restore> {
   const preview = await readWithoutConflicts(request, signal);
-  if (!preview) return { preview, refusal: "This is too much for the dashboard. Use the command line:", needs_command: true };
-  return { preview, refusal: preview.refusal?.message ?? "" };
+  if (!preview) return { request, preview, refusal: "This is too much for the dashboard. Use the command line:", needs_command: true };
+  return { request: { ...request, names: preview.request.names }, preview, refusal: preview.refusal?.message ?? "" };
+}
+
+/** The revert that overwrites the conflicts of an undo, and changes no name that the undone writes didn't change. */
+export function revertInstead({ request, changes, conflicts, skipped }: Preview): RestoreRequest | undefined {
+  if (request.action !== "undo" || conflicts.length === 0) return undefined;
+  const names = [...conflicts, ...changes, ...skipped.filter(({ reason }) => reason === "conflict")].map(({ name }) => name);
+  const prefix = commonFolder(names);
+  // The node reverts within one folder, all of which the token must be able to read.
+  if (!mayRead(session.get().session?.grants ?? null, prefix)) return undefined;
+  return { action: "revert", to: Math.min(...request.indexes.map(Number)) - 1, names, ...(prefix ? { prefix } : { all: true }) };
+}
+
+/** Says which values of a folder still differ after its revert. */
+export async function unrevertedText({ request }: Preview): Promise<string> {
+  if (request.action !== "revert" || request.names) return "";
+  return leftBehindText("written", async () => {
+    try {
+      return [...(await forecast({ ...request, plannedAt: undefined, timeout: check_timeout }, new AbortController().signal)).names];
+    } catch (error) {
+      // The folder had no values then, and has none now.
+      if (isMissing(error)) return [];
+      throw error;
+    }
+  });
 }
 
 /** A store that was created again before a reload gives the same indexes to later writes. */

@@ -1,0 +1,43 @@
+// Looks in the history for a write that got no response. Sending it again would apply a write that the user has given up.
+import type { PastChange } from "cairn-client/changes";
+import type { PlannedChange } from "cairn-client/plans";
+import { isSameValue } from "../base/bytes";
+import { cairn } from "../connection/connection";
+import { commonFolder } from "./import_plan";
+
+/** What a request is to write. */
+export interface Intent {
+  changes: readonly PlannedChange[];
+  /** It is a step, which makes only some of these changes. */
+  is_step: boolean;
+  comment: string | undefined;
+  /** An index before the write. */
+  since: number;
+}
+
+/** Returns the write that has made these changes, and no others. */
+export async function findWrite({ changes, is_step, comment, since }: Intent, signal: AbortSignal) {
+  const planned = new Map(changes.map((change) => [change.name, change]));
+  const isPlanned = (change: PastChange) => {
+    const wanted = planned.get(change.name);
+    const has_content = wanted?.value === undefined || isSameValue(change.value, wanted.value);
+    return wanted?.type === change.type && has_content && (change.comment ?? "") === (comment ?? "");
+  };
+  // A move also writes a target that is equal, and a deleted lease ends its tied values.
+  const targets = new Set(changes.flatMap(({ target, movedTo }) => target ?? movedTo ?? []));
+  const isSideEffect = ({ name, type, expired, lease, previous }: PastChange) =>
+    expired || targets.has(name) || (type === "deleted" && planned.has(lease ?? previous?.lease ?? ""));
+  let index: number | undefined;
+  // The oldest one counts: any earlier change of its names would have made the write fail.
+  for await (const change of cairn.changes({ prefix: commonFolder([...planned.keys()]), since, signal })) {
+    if (!change.expired && isPlanned(change)) index = change.index;
+  }
+  if (index === undefined) return undefined;
+  const found = new Set<string>();
+  for await (const change of cairn.changes({ since: index - 1, until: index, signal })) {
+    if (isPlanned(change)) found.add(change.name);
+    else if (!isSideEffect(change)) return undefined;
+  }
+  if (!is_step && found.size < planned.size) return undefined;
+  return { index, changes: changes.filter(({ name }) => found.has(name)) };
+}
