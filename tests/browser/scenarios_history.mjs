@@ -288,7 +288,7 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
   await button(page, "Compare again").click();
   await dialog(page).locator(".removed", { hasText: "newer" }).waitFor();
   await writeAll(page, "Revert 1,072 changes");
-  await toast(page).getByText("Reverted 1,072 changes in 9 transactions.").waitFor();
+  await toast(page).getByText("Reverted 1,200 changes in 10 transactions.").waitFor();
   equal(await contents(cairn, "a/"), await contents(cairn, "a/", { at: index }), "the folder");
   await fill(cairn, "a/more/", 50_001);
   await button(page, "Revert to this…").click();

@@ -2,6 +2,7 @@
 import { ArgumentError } from "cairn-client/arguments";
 import { CairnError } from "cairn-client/error";
 import { jsonRequest, type Request } from "cairn-client/requests";
+import { withLocalTimes } from "../past/moments";
 import type { Grant } from "./rights";
 
 /** Something that is wrong with a node, in its own words. */
@@ -99,6 +100,8 @@ export function problemText(error: unknown): string {
   const unanswered = status === 0 || error instanceof DOMException || (error as Error | null)?.name === "TypeError";
   if (unanswered) return "The node did not respond. If this was a change, check whether it was applied.";
   if (is_open) return `${error.message} Check whether the change was applied.`;
+  // Other errors can contain names, which must stay as they are.
+  if (error instanceof CairnError && (status === 400 || status === 410)) return withLocalTimes(error.message);
   return error instanceof Error ? error.message : String(error);
 }
 

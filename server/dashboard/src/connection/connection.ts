@@ -8,7 +8,7 @@ import { BaseClient } from "cairn-client/client";
 import { CairnError, errorOf, hasReason, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import { Nodes } from "cairn-client/nodes";
-import { deletePrefixRequest, inStore } from "cairn-client/requests";
+import { inStore } from "cairn-client/requests";
 import { memberBase, type Cluster } from "./api";
 import { ageMs, noteServerTime } from "./clock";
 import { isSilent } from "./members";
@@ -285,11 +285,6 @@ function chooseNodes(): void {
 /** For requests that the client has no method for. */
 export function currentNodes(): Nodes {
   return new Nodes((chosen || home_base).split(","), client_options);
-}
-
-/** Like the client's deletePrefix(), but also returns the index, which Undo needs. */
-export async function deletePrefix(prefix: string, comment?: string): Promise<{ deleted: number; index: number }> {
-  return (await currentNodes().ask(deletePrefixRequest(prefix, comment), "keyed", {})) as { deleted: number; index: number };
 }
 
 /** What the other members say of themselves. Those that don't answer are left out. */
