@@ -1,6 +1,6 @@
 // What the end of a session leaves in the page, and sessions while nodes are down.
 import { connect } from "cairn-client";
-import { ask, equal, field, fieldText, good, open, row, scenario, startCluster, until } from "./harness.mjs";
+import { ask, equal, field, fieldText, good, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
 const tokenField = (page) => page.getByLabel("Access token");
@@ -39,7 +39,9 @@ scenario("session: its end clears all that the page had read, and the page stops
   await revoke(first);
   await tokenField(page).waitFor();
   await page.getByText("Your session has ended.").waitFor();
-  equal(/.{0,40}alpha.{0,40}/.exec(await everythingIn(page))?.[0], undefined, "what is left");
+  // Only the tab's storage has the address, for the same person to come back to.
+  const left = (await everythingIn(page)).replace(/\\"origin\\":\{.*?\}/, "");
+  equal(/.{0,40}alpha.{0,40}/.exec(left)?.[0], undefined, "what is left");
   const asked = [];
   page.on("request", (request) => request.url().includes("/v1/") && asked.push(request.url()));
   await page.clock.runFor(30_000);
@@ -73,10 +75,60 @@ scenario("session: a draft returns only for the same name, and overwrites no new
   await button(page, "Save").click();
   await page.getByText("Your changes were not saved.").waitFor();
   await page.keyboard.press("Escape");
-  await interrupt("typed-3", "bob");
+  await interrupt("typed-3", "ann", () => admin.set("a", "newer still"));
+  await until("the draft", async () => (await fieldText(page)) === "typed-3");
+  await panel(page).getByRole("button", { name: /^(Revert|Discard)/ }).first().click();
+  await until("the current value", async () => (await fieldText(page)) === "newer still");
+  await interrupt("typed-4", "bob");
   await row(page, "newer").click();
-  equal(await fieldText(page), "newer", "what somebody else sees");
+  equal(await fieldText(page), "newer still", "what somebody else sees");
   good(!(await everythingIn(page)).includes("typed-"), "the draft is gone");
+  await close();
+});
+
+scenario("session: no draft goes to another team of the same name, or outlasts a sign-out", async (browser) => {
+  const { cluster, admin, makeToken, revoke } = await startWithTokens(1);
+  await admin.set("alpha/a", "1");
+  const signInFor = async (page, prefix) => {
+    const token = await makeToken("deploy", [{ prefix, access: "write" }]);
+    await signIn(page, token);
+    return token;
+  };
+  for (const name of ["alpha/a", ""]) {
+    const { page, close } = await open(browser, cluster, `#/values?prefix=alpha/&name=${name}`);
+    const token = await signInFor(page, "alpha/");
+    await field(page).fill("alpha's secret");
+    await revoke(token);
+    await page.getByText("Your unsaved text returns").waitFor();
+    const other = await signInFor(page, "beta/");
+    good(!(await everythingIn(page)).includes("alpha"), `the other team has nothing of "${name}"`);
+    await close();
+    await revoke(other);
+  }
+  const { page, close } = await open(browser, cluster, "#/values?prefix=alpha/&name=alpha/a");
+  await signInFor(page, "alpha/");
+  await field(page).fill("alpha's secret");
+  await page.locator(".account").click();
+  await button(page, "Discard and sign out").click();
+  await tokenField(page).waitFor();
+  good(!(await everythingIn(page)).includes("alpha"), "a sign-out keeps nothing");
+  await close();
+});
+
+scenario("session: the same person comes back to the same store and value", async (browser) => {
+  const { cluster, admin, makeToken, revoke } = await startWithTokens(1);
+  const headers = { "Content-Type": "application/json" };
+  await admin.request({ method: "POST", path: "/v1/stores", headers, body: JSON.stringify({ name: "shop" }) });
+  await connect(cluster.base, { token: cluster.token, store: "shop" }).set("a", "in the shop");
+  const { page, close } = await open(browser, cluster, "#/values?store=shop&name=a");
+  const token = await makeToken("ann", [{ access: "admin" }]);
+  await signIn(page, token);
+  await field(page).waitFor();
+  await revoke(token);
+  await page.getByText("Your session has ended.").waitFor();
+  await signIn(page, await makeToken("ann", [{ access: "admin" }]));
+  await field(page).waitFor();
+  equal(await fieldText(page), "in the shop", "the open value");
   await close();
 });
 

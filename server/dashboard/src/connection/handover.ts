@@ -1,21 +1,29 @@
-// What a page leaves in the tab's storage when its session ends: that it has ended, and the text that wasn't saved.
+// What a page leaves in the tab's storage when its session ends: why it ended, where the person was, and the unsaved text.
 import { home_path, ownKey } from "../base/home";
 import { formatPlace, place } from "../base/place";
+import { mayReadName, mayWrite } from "./rights";
 import { identityOf, session, storeName } from "./session";
 
+/** JSON data of the editor. `name` is the name that saving would write. */
 interface KeptDraft {
-  /** Empty: the cluster needed no token, so anybody may have the draft. */
+  name: string;
+}
+
+interface Origin {
+  /** Empty: the cluster needed no token. */
   owner: string;
   store: string;
-  /** The open value; empty: a new one. */
-  name: string;
-  /** Where its editor is. Missing: the page has gone there once. */
+  prefix: string;
+  /** The open value; empty: a new one; null: none. */
+  name: string | null;
+  /** Missing: the page has gone there once. */
   address?: string;
-  content: unknown;
 }
 
 export interface Handover {
   reason: "signed-out" | "ended" | "required";
+  /** Missing after a sign-out, which keeps nothing. */
+  origin?: Origin;
   draft?: KeptDraft;
   /** The storage had no room for the draft. */
   is_draft_lost?: boolean;
@@ -23,14 +31,18 @@ export interface Handover {
 
 const key = ownKey("cairn-handover");
 
-let readDraft: (() => unknown) | null = null;
+let readDraft: (() => KeptDraft | null) | null = null;
 
 /** `read` returns the unsaved text as JSON data, or null. Returns a function that withdraws it. */
-export function offerDraft(read: () => unknown): () => void {
+export function offerDraft(read: () => KeptDraft | null): () => void {
   readDraft = read;
   return () => {
     if (readDraft === read) readDraft = null;
   };
+}
+
+export function hasDraft(): boolean {
+  return Boolean(readDraft?.());
 }
 
 export function readHandover(): Handover | null {
@@ -44,12 +56,11 @@ export function readHandover(): Handover | null {
 
 /** Call this while the editor is still shown. */
 export function makeHandover(reason: Handover["reason"]): Handover {
-  const content = readDraft?.();
+  if (reason === "signed-out") return { reason };
   const { view, prefix, name } = place.get();
-  if (!content || name === null) return { reason };
-  const store = storeName();
   const address = formatPlace({ view, prefix, name });
-  return { reason, draft: { owner: identityOf(session.get().session), store, name, address, content } };
+  const origin = { owner: identityOf(session.get().session), store: storeName(), prefix, name, address };
+  return { reason, origin, draft: readDraft?.() ?? undefined };
 }
 
 /** Empties this cluster's part of the tab's storage, and leaves only `handover` there. */
@@ -61,25 +72,37 @@ export function replaceStorage(handover: Handover): void {
     sessionStorage.setItem(key, JSON.stringify(handover));
   } catch {
     // Without a draft, it fails only if there is no storage to empty.
-    if (handover.draft) replaceStorage({ reason: handover.reason, is_draft_lost: true });
+    if (handover.draft) replaceStorage({ ...handover, draft: undefined, is_draft_lost: true });
   }
 }
 
-/** After a sign-in, this opens the editor of a draft for its owner, and deletes the draft for anybody else. */
+/** Two teams can have tokens of the same name, so the session also needs the rights for what was open. */
+function mayResume({ owner, store, prefix, name }: Origin, draft: KeptDraft | undefined): boolean {
+  const own = session.get().session;
+  if (!own || (owner && owner !== identityOf(own)) || (own.store ?? store) !== store) return false;
+  if (draft) return mayWrite(own.grants, draft.name || prefix);
+  const shown = name || prefix;
+  return shown === "" || mayReadName(own.grants, shown);
+}
+
+/** After a sign-in, this takes the owner back to the address and the draft. For anybody else, it deletes both. */
 export function receiveHandover(): void {
   const handover = readHandover();
   if (!handover) return;
-  const { draft } = handover;
-  if (!draft || (draft.owner && draft.owner !== identityOf(session.get().session))) return sessionStorage.removeItem(key);
-  if (!draft.address) return;
-  sessionStorage.setItem(key, JSON.stringify({ ...handover, draft: { ...draft, address: undefined } }));
-  location.replace(draft.address);
+  const { origin, draft } = handover;
+  sessionStorage.removeItem(key);
+  if (!origin || !mayResume(origin, draft)) return;
+  if (draft) sessionStorage.setItem(key, JSON.stringify({ ...handover, origin: { ...origin, address: undefined } }));
+  // A link that the person opened while signed out takes precedence, unless a draft is waiting.
+  const is_linked = place.get().name !== null || place.get().prefix !== "";
+  if (origin.address && (draft || !is_linked)) location.replace(origin.address);
 }
 
 /** Returns the draft that was kept for the open value, once; null: there is none. */
-export function takeDraft(): unknown {
-  const draft = readHandover()?.draft;
-  if (session.get().status !== "active" || draft?.name !== place.get().name || draft.store !== storeName()) return null;
+export function takeDraft(): KeptDraft | null {
+  const { origin, draft } = readHandover() ?? {};
+  if (session.get().status !== "active" || !origin || !draft) return null;
+  if (origin.name !== place.get().name || origin.store !== storeName()) return null;
   sessionStorage.removeItem(key);
-  return draft.content;
+  return draft;
 }

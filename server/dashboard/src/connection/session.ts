@@ -300,9 +300,11 @@ async function finishSignOut(): Promise<void> {
 /** Here and in all other tabs, whether or not a node responds. `bases` are the addresses of the other members. */
 export async function signOut(bases: string[]): Promise<void> {
   markSignOut(bases);
-  await finishSignOut();
+  // All tabs must know first. A tab that gets a 401 before that would keep its draft.
   channel?.postMessage(null);
-  session.update({ status: "ended", is_signed_out: true });
+  session.update({ is_signed_out: true });
+  await finishSignOut();
+  session.update({ status: "ended" });
 }
 
 async function renewInTime(): Promise<void> {

@@ -1,4 +1,5 @@
-// Carries unsaved text over the end of a session. Of the stored value, it keeps only the index.
+// Carries unsaved text over a session that expires or is revoked. The tab's storage then holds the whole draft,
+// including whatever it still contains of the stored value, and the index of the version that it began with.
 import { useLayoutEffect } from "preact/hooks";
 import { offerDraft, takeDraft } from "../connection/handover";
 import type { EditState, ValueEdit } from "./value_edit";
@@ -18,7 +19,7 @@ function keptOf(edit: ValueEdit): Kept | null {
 function restore(edit: ValueEdit, { index, ...typed }: Kept): void {
   const is_unchanged = (edit.state.get().basis?.index ?? 0) === index;
   // With the old index, the next save shows the conflict.
-  // An empty text stands for the old version, so a merge drops nothing.
+  // An empty text stands for the old version, so a merge drops nothing. Discarding the draft shows the current value.
   const outdated = { basis: index === 0 ? null : { name: typed.name, value: "", index }, is_foreign: index < 0 };
   edit.state.update({ ...typed, bytes: bytesOfDraft(typed.draft), ...(!is_unchanged && outdated) });
 }

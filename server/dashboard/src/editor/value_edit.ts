@@ -135,6 +135,8 @@ export class ValueEdit {
     this.keepDiscarded();
     this.setDraft(draftOf(this.state.get().basis?.value ?? ""));
     this.state.update({ ...no_input, comment: "", note: null });
+    // The basis may be outdated, and the outdated basis of a returned draft has no content.
+    if (this.seen) this.follow(this.seen);
   }
 
   /** Empty if nothing would be lost. */

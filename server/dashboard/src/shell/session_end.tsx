@@ -56,10 +56,10 @@ const reasons = {
   required: "This cluster now requires you to sign in.",
 };
 
-export function handoverText({ reason, draft, is_draft_lost }: Handover): string {
+export function handoverText({ reason, origin, draft, is_draft_lost }: Handover): string {
   if (is_draft_lost) return `${reasons[reason]} Your unsaved text was too large to keep.`;
   if (!draft) return reasons[reason];
-  return `${reasons[reason]} Your unsaved text returns when you sign in here${draft.owner && " under the same name"}.`;
+  return `${reasons[reason]} Your unsaved text returns when you sign in here${origin?.owner ? " under the same name" : ""}.`;
 }
 
 /** In place of the whole page, until it is loaded again. */

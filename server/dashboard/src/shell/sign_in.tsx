@@ -4,7 +4,7 @@ import { CairnError, hasReason } from "cairn-client/error";
 import { problemText } from "../connection/api";
 import { visibleLine, visibleName } from "../base/bytes";
 import { otherBases } from "../connection/connection";
-import { readHandover } from "../connection/handover";
+import { hasDraft, readHandover } from "../connection/handover";
 import { Confirm } from "../parts/dialog";
 import { clock, counted } from "../base/format";
 import { grantsText } from "../connection/rights";
@@ -147,10 +147,12 @@ export function SignInPage() {
 }
 
 function SessionDialog({ name, rights, onClose }: { name: string; rights: string; onClose(): void }) {
+  const has_draft = hasDraft();
   return (
     <Confirm
       title={`Signed in as ${name}`}
-      action="Sign out"
+      action={has_draft ? "Discard and sign out" : "Sign out"}
+      dangerous={has_draft}
       scope="cluster"
       leaderless
       onClose={onClose}
@@ -160,7 +162,8 @@ function SessionDialog({ name, rights, onClose }: { name: string; rights: string
       }}
     >
       <p>Access: {rights}.</p>
-      <p>Signing out also ends the session in the other tabs of this browser.</p>
+      {has_draft && <p class="warn">Your changes have not been saved. Signing out discards them.</p>}
+      <p>Signing out also ends the session in the other tabs of this browser, and discards their unsaved text.</p>
     </Confirm>
   );
 }
