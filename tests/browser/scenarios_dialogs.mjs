@@ -63,11 +63,12 @@ async function askToRevert(page, prefix, index) {
   await button(page, "Revert to this…").click();
 }
 
-async function undoFromPalette(page, offer) {
+async function undoFromPalette(page, offer, author) {
   await dialog(page).waitFor({ state: "detached" });
   await page.keyboard.press("Control+k");
   await page.keyboard.type("undo");
   await page.getByRole("option", { name: offer }).click();
+  if (author) await says(page, `by ${author} matches it`).then(() => press(page, /^Undo \d/));
   await told(page, /^Undid/);
 }
 
@@ -180,10 +181,67 @@ scenario("dialogs: Undo takes back the write that got no response, and its offer
     if (name === "import") await press(page, "Compare again").then(() => told(page, "Imported 1 value."));
     else await page.keyboard.press("Escape");
     await cairn.set("other", name);
-    await undoFromPalette(page, offer);
+    await undoFromPalette(page, offer, "team");
     equal(await contents(cairn), `app/a=1 app/b=1 other=${name}`, name);
   }
   await close(/401/);
+});
+
+scenario("dialogs: a write without a response isn't mistaken for another token's write", async (browser) => {
+  const cluster = await startCluster(1, true);
+  const cairn = connect(cluster.base, { token: cluster.token });
+  const { page, close } = await signedIn(browser, cluster, [{ access: "write", prefix: "" }], "#/values?prefix=app/");
+  await page.locator(".account").waitFor();
+  const others = {
+    ticked: () => cairn.set("app/a", "2").then(() => cairn.delete("app/a")),
+    copy: () => fill(cairn, ["to/a", "to/b"]),
+    folder: () => cairn.deletePrefix("app/"),
+  };
+  for (const [name, write] of Object.entries(others)) {
+    await fill(cairn, ["app/a", "app/b"]);
+    await page.reload();
+    await page.route(/\/v1\/(txn|copy)\?/, async (route) => {
+      if (route.request().postDataJSON().dry_run) return route.continue();
+      await write();
+      return route.fulfill({ status: 520, json: { status: 520, detail: "The response was lost.", outcome: "unknown" } });
+    });
+    await press(page, (await dialogs[name](page))[0]);
+    await told(page, "unconfirmed");
+    await page.unrouteAll();
+    await page.keyboard.press("Escape");
+    await button(toast(page), "Undo").click();
+    await says(page, "The change was not applied");
+  }
+  await close(/401/);
+});
+
+scenario("dialogs: a busy folder can be deleted anyway, but not with a tied value that wasn't shown", async (browser) => {
+  const { cairn, page, close } = await begin(browser, ["app/a"], "#/values?prefix=app/");
+  await cairn.set("app/lease", "1", { ttl: "10m" });
+  await askToDelete(page, "app/a");
+  await says(page, "The value is deleted only if");
+  await page.keyboard.press("Escape");
+  await act(page, "Delete folder…");
+  await says(page, "No other values are tied");
+  await cairn.set("app/a", "2");
+  await press(page, "Delete 2 values");
+  await dialog(page).getByLabel("Changed names").getByText("app/a").waitFor();
+  await says(page, "No other values are tied");
+  // The value is tied after the click, so that no poll of the dialog shows it first.
+  await button(page, "Delete anyway").evaluate((element) => element.addEventListener("click", () => {
+    const request = new XMLHttpRequest();
+    request.open("POST", "/v1/txn", false);
+    request.setRequestHeader("Content-Type", "application/json");
+    request.send(JSON.stringify({ operations: [{ put: { name: "out", value: "1", lease: "app/lease" } }] }));
+  }, { capture: true, once: true }));
+  await press(page, "Delete anyway");
+  await says(page, "More values have been tied");
+  await says(page, /^out$/);
+  await page.route(/\/v1\/txn/, (route) => cairn.set("app/a", "3").then(() => route.continue()));
+  await press(page, "Delete anyway");
+  await told(page, "Deleted 2 values");
+  equal(await contents(cairn), "", "the values");
+  await close();
 });
 
 scenario("dialogs: a copied command does what its dialog shows", async (browser) => {

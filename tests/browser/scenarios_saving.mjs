@@ -78,6 +78,9 @@ scenario("saving: Undo takes back the write whose response was lost, and no earl
   const undo = async (name, written, before) => {
     await holds(name, written);
     await undoFromPalette(page);
+    await dialog(page).getByText(/by \S+ matches it/).waitFor();
+    await holds(name, written);
+    await button(page, "Undo 1 change").click();
     await holds(name, before);
     await toast(page).getByText("Undid 1 change").waitFor();
   };

@@ -8,7 +8,7 @@ import { cairn } from "../connection/connection";
 import { CommentField, useComment } from "../parts/comment";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
-import { EndsWith } from "../parts/ends_with";
+import { EndsWith, useTiedCheck } from "../parts/ends_with";
 import { Confirm } from "../parts/dialog";
 import { mayBeApplied } from "../connection/leader";
 import { tell } from "../parts/toast";
@@ -29,7 +29,9 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
   const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
   const { comment, is_valid, field } = useComment();
   const is_uncertain = useRef(false);
+  const tied = useTiedCheck({ names: [value.name] });
   const run = async () => {
+    await tied.check();
     try {
       await deleteValue(value.name, value.index, comment);
       setStage("done");
@@ -62,7 +64,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
           text={() => curlLine(base, deleteRequest(value.name, value.index, comment))}
         />
       </p>
-      {stage !== "done" && <EndsWith names={[value.name]} onShown={() => setStage("asking")} />}
+      {stage !== "done" && <EndsWith key={tied.key} seen={tied.seen} names={[value.name]} onShown={() => setStage("asking")} />}
       <CommentField {...field} />
     </Confirm>
   );

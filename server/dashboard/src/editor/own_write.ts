@@ -1,12 +1,10 @@
 // Makes a write of one value the page's last change, also if its response is lost.
-import type { PastChange } from "cairn-client/changes";
 import type { Bytes } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
 import { mayBeApplied } from "../connection/leader";
-import { session } from "../connection/session";
+import { findWrite } from "../folders/lost_write";
 import { tell } from "../parts/toast";
-import { sameBytes } from "./value_text";
 
 export interface OwnWrite {
   name: string;
@@ -17,21 +15,14 @@ export interface OwnWrite {
   comment: string | undefined;
 }
 
-function isResultOf(write: OwnWrite, { name, type, value, previous, comment, expired, expiryChanged }: PastChange): boolean {
-  if (name !== write.name || previous?.index !== write.replaces || comment !== write.comment) return false;
-  if (expired || expiryChanged) return false;
-  return write.value === null ? type === "deleted" : type !== "deleted" && sameBytes(value, write.value);
-}
-
-/** Returns a function that looks for `write` in the history. Call this before the write is sent. */
-function finderOf(write: OwnWrite): (signal: AbortSignal) => Promise<number[]> {
-  const since = Math.max(write.replaces ?? 0, connection.get().cluster?.applied_index ?? 0);
-  const by = session.get().session?.name || undefined;
+/** Returns a function that looks for the write in the history. Call this before the write is sent. */
+function finderOf({ name, value, replaces, comment }: OwnWrite): (signal: AbortSignal) => Promise<number[]> {
+  const since = Math.max(replaces ?? 0, connection.get().cluster?.applied_index ?? 0);
+  const type = value === null ? "deleted" : replaces ? "updated" : "created";
   return async (signal) => {
-    for await (const change of cairn.changes({ prefix: write.name, since, by, signal })) {
-      if (isResultOf(write, change)) return [change.index];
-    }
-    return [];
+    const change = { name, type, value: value ?? undefined, replaces } as const;
+    const found = await findWrite({ changes: [change], is_step: false, comment, since }, signal);
+    return found ? [found.index] : [];
   };
 }
 

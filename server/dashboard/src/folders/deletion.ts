@@ -15,24 +15,34 @@ export interface Seen {
 
 const page_max = 1000;
 
-export function deletionsOf(values: readonly Seen[]): Operation[] {
-  return values.map(({ name, index }) => ({ delete: { name, index } }));
+interface DeleteOptions extends WriteOptions {
+  /** The person has chosen to delete the values even if they have changed. */
+  is_forced?: boolean;
+}
+
+export function deletionsOf(values: readonly Seen[], is_forced = false): Operation[] {
+  return values.map(({ name, index }) => ({ delete: is_forced ? { name } : { name, index } }));
 }
 
 export class Changed extends Error {
+  readonly names: string[];
+
   constructor(values: readonly { name: string }[]) {
-    super(`${namesText(values.map(({ name }) => name))} ${values.length > 1 ? "have" : "has"} changed meanwhile.`);
+    const names = values.map(({ name }) => name);
+    super(`${namesText(names)} ${names.length > 1 ? "have" : "has"} changed meanwhile.`);
+    this.names = names;
   }
 }
 
 /** In one transaction, without the values that are gone. */
-async function deleteTogether(log: WriteLog, values: readonly Seen[], comment: string | undefined): Promise<void> {
+async function deleteTogether(log: WriteLog, values: readonly Seen[], { comment, is_forced = false }: DeleteOptions): Promise<void> {
   for (let left = values; left.length > 0; ) {
     const changes = left.map(({ name }) => ({ name, type: "deleted" as const }));
     const since = left.reduce((newest, { index }) => Math.max(newest, index), 0);
-    const request = async () => ({ changes, index: (await cairn.txn(deletionsOf(left), { comment, prevValues: false })).index });
+    const request = async () => ({ changes, index: (await cairn.txn(deletionsOf(left, is_forced), { comment, prevValues: false })).index });
     try {
-      await log.send({ changes, is_step: false, comment, since }, request);
+      // A forced deletion passes over the values that are gone, so it may make only some of its changes.
+      await log.send({ changes, is_step: is_forced, is_forced, comment, since }, request);
       return;
     } catch (error) {
       if (!hasStatus(error, 412) || !error.failed?.length) throw error;
@@ -45,10 +55,10 @@ async function deleteTogether(log: WriteLog, values: readonly Seen[], comment: s
 }
 
 /** In one transaction if the node takes that. */
-export async function deleteValues(log: WriteLog, values: readonly Seen[], options: WriteOptions): Promise<void> {
+export async function deleteValues(log: WriteLog, values: readonly Seen[], options: DeleteOptions): Promise<void> {
   options.stop.throwIfAborted();
   try {
-    await deleteTogether(log, values, options.comment);
+    await deleteTogether(log, values, options);
   } catch (error) {
     // 409: too many values are tied to these. One lease alone never has too many.
     if (!hasStatus(error, 409, 413) || error.outcome === "unknown" || values.length === 1) throw error;
@@ -70,8 +80,8 @@ export async function countFolder(prefix: string, signal: AbortSignal): Promise<
   return { ...(await cairn.usage(prefix, { signal })), index: first.index ?? first.values[0]?.index ?? 0 };
 }
 
-/** Stops at a value that is newer than the count. It holds only the names of one transaction, so the folder can have any size. */
-export async function deleteFolder(log: WriteLog, prefix: string, counted: FolderCount, options: WriteOptions): Promise<void> {
+/** Unless forced, it stops at a value that is newer than the count. It holds only the names of one transaction at a time. */
+export async function deleteFolder(log: WriteLog, prefix: string, counted: FolderCount, options: DeleteOptions): Promise<void> {
   let after: string | undefined;
   do {
     const values: Seen[] = [];
@@ -79,7 +89,7 @@ export async function deleteFolder(log: WriteLog, prefix: string, counted: Folde
     do {
       const page = await readPage({ prefix, keys_only: "true", limit: Math.min(page_max, values_max - values.length), after }, options.stop);
       const newer = page.values.filter(({ index }) => index > counted.index);
-      if (newer.length > 0) throw new Changed(newer);
+      if (newer.length > 0 && !options.is_forced) throw new Changed(newer);
       values.push(...page.values);
       after = page.next;
     } while (after !== undefined && values.length < values_max);

@@ -3,33 +3,48 @@ import type { PastChange } from "cairn-client/changes";
 import type { PlannedChange } from "cairn-client/plans";
 import { isSameValue } from "../base/bytes";
 import { cairn } from "../connection/connection";
+import { session } from "../connection/session";
 import { commonFolder } from "./import_plan";
+
+interface IntendedChange extends PlannedChange {
+  /** The index that its condition names. Missing: any index up to `since`. */
+  replaces?: number;
+}
 
 /** What a request is to write. */
 export interface Intent {
-  changes: readonly PlannedChange[];
+  changes: readonly IntendedChange[];
   /** It is a step, which makes only some of these changes. */
   is_step: boolean;
   comment: string | undefined;
   /** An index before the write. */
   since: number;
+  /** It also replaces versions that are newer than `since`. */
+  is_forced?: boolean;
 }
 
-/** Returns the write that has made these changes, and no others. */
-export async function findWrite({ changes, is_step, comment, since }: Intent, signal: AbortSignal) {
+/** Returns the write that has made these changes, and no others. It can be an equal write of a client with the same name. */
+export async function findWrite({ changes, is_step, comment, since, is_forced }: Intent, signal: AbortSignal) {
   const planned = new Map(changes.map((change) => [change.name, change]));
   const isPlanned = (change: PastChange) => {
     const wanted = planned.get(change.name);
     const has_content = wanted?.value === undefined || isSameValue(change.value, wanted.value);
-    return wanted?.type === change.type && has_content && (change.comment ?? "") === (comment ?? "");
+    const replaced = change.previous?.index ?? 0;
+    const meets_condition =
+      wanted?.replaces === undefined ? is_forced || replaced <= since : replaced === wanted.replaces && !change.expiryChanged;
+    return wanted?.type === change.type && has_content && meets_condition && (change.comment ?? "") === (comment ?? "");
   };
   // A move also writes a target that is equal, and a deleted lease ends its tied values.
   const targets = new Set(changes.flatMap(({ target, movedTo }) => target ?? movedTo ?? []));
   const isSideEffect = ({ name, type, expired, lease, previous }: PastChange) =>
     expired || targets.has(name) || (type === "deleted" && planned.has(lease ?? previous?.lease ?? ""));
+  const names = [...planned.keys()];
+  // A token may have the right to one name without its folder.
+  const prefix = names.length === 1 ? names[0] : commonFolder(names);
+  const by = session.get().session?.name || undefined;
   let index: number | undefined;
   // The oldest one counts: any earlier change of its names would have made the write fail.
-  for await (const change of cairn.changes({ prefix: commonFolder([...planned.keys()]), since, signal })) {
+  for await (const change of cairn.changes({ prefix, since, by, signal })) {
     if (!change.expired && isPlanned(change)) index = change.index;
   }
   if (index === undefined) return undefined;

@@ -61,6 +61,7 @@ export class WriteLog {
   written = 0;
   readonly indexes: number[] = [];
   private lost: Intent | undefined;
+  private found: number | undefined;
   private last: (Attempt & { written_before: number }) | undefined;
 
   /** `tally` gets the changes of each write, and returns the number of values that they count as. */
@@ -113,7 +114,10 @@ export class WriteLog {
   private async settle(signal: AbortSignal): Promise<readonly number[]> {
     const { lost } = this;
     const found = lost && (await findWrite(lost, signal));
-    if (found && this.lost === lost) this.record(found.changes, found.index);
+    if (found && this.lost === lost) {
+      this.found = found.index;
+      this.record(found.changes, found.index);
+    }
     return [...this.indexes];
   }
 
@@ -136,6 +140,6 @@ export class WriteLog {
   tell(text: string, way_back?: NamePair): void {
     const doubt = this.lost ? ` ${this.written > 0 ? "One more write" : this.last?.subject} is unconfirmed.` : "";
     const settle = this.lost && ((signal: AbortSignal) => this.settle(signal));
-    tell(`${text}${doubt}`.trim(), [...this.indexes], { way_back, settle });
+    tell(`${text}${doubt}`.trim(), [...this.indexes], { way_back, settle, found: this.found });
   }
 }

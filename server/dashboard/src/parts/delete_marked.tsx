@@ -12,7 +12,7 @@ import { NeedsSteps, WriteLog } from "../folders/write_log";
 import { CommentField, useComment } from "./comment";
 import { copyAndTell } from "./copy";
 import { Confirm } from "./dialog";
-import { EndsWith } from "./ends_with";
+import { EndsWith, useTiedCheck } from "./ends_with";
 import { NameLines } from "./out_of_sight";
 import { partsOf } from "./parts_of";
 
@@ -20,6 +20,12 @@ export type { Seen };
 
 function fitsOneRequest(values: readonly Seen[]): boolean {
   return values.length <= operationsMax() && new Blob([transactionRequest(deletionsOf(values)).body ?? ""]).size <= bodyBytesMax();
+}
+
+function outlookText(total: number, in_steps: boolean): string {
+  if (total === 1) return "The value is deleted only if it hasn't changed meanwhile. You can restore it from its history.";
+  const how = in_steps ? "in several transactions" : "in one transaction: all of them or none";
+  return `They are deleted ${how}. If one has changed meanwhile, the deletion stops. You can restore each one from its history.`;
 }
 
 export function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClose(is_done: boolean): void }) {
@@ -30,6 +36,7 @@ export function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClos
   const { comment, is_valid, field } = useComment();
   const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
   const [log] = useState(() => new WriteLog());
+  const tied = useTiedCheck({ names });
   const run = async () => {
     // The dialog has no Stop, and its deletion goes on after it closes.
     const stop = new AbortController().signal;
@@ -40,6 +47,7 @@ export function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClos
       log.tell(`${summary()}${total > log.written ? ` ${count(total - log.written)} had ended already.` : ""}`);
     };
     if (await log.recover(stop)) return "";
+    await tied.check(stop);
     const progress = (done: string) => `Stopped after deleting ${done} of ${counted(total, "value")}.`;
     const untouched = "Nothing was deleted.";
     await log.attempt({ subject: `The deletion of ${namesText(names)}`, total, summary, progress, untouched, finish }, async () => {
@@ -63,11 +71,8 @@ export function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClos
     >
       {/* The selection outlasts searches and folders, so the list may show none of these. */}
       <NameLines label="Selected names" lines={names.map(visibleName)} />
-      <p>
-        {needs_steps ? "They are deleted in several transactions." : "They are deleted in one transaction: all of them or none."}{" "}
-        If one has changed meanwhile, the deletion stops. You can restore each one from its history.
-      </p>
-      {stage !== "done" && <EndsWith names={names} onShown={() => setStage("asking")} />}
+      <p>{outlookText(names.length, needs_steps)}</p>
+      {stage !== "done" && <EndsWith key={tied.key} seen={tied.seen} names={names} onShown={() => setStage("asking")} />}
       <CommentField {...field} />
       <button type="button" class="quiet" onClick={() => void copyAndTell(lines())}>
         Copy as curl

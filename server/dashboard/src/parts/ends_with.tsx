@@ -1,6 +1,6 @@
 // What else a deletion ends: the values that are tied to the deleted ones.
 import { hasStatus } from "cairn-client/error";
-import { useEffect } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
@@ -76,10 +76,37 @@ async function readEnds(deleted: DeletionTarget, signal: AbortSignal) {
   return {
     shown,
     is_whole,
+    counts: new Map(leases.map(({ name, tied = 0 }) => [name, tied])),
     lease_count: leases.length,
     total: leases.reduce((sum, { tied = 0 }) => sum + tied, 0),
     bytes: shown.reduce((sum, { tied }) => sum + tied.bytes, bytes),
   };
+}
+
+type Ends = Awaited<ReturnType<typeof readEnds>>;
+
+function hasMore(now: Ends, seen: Ends | undefined): boolean {
+  if ([...now.counts].some(([lease, tied]) => tied > (seen?.counts.get(lease) ?? 0))) return true;
+  return now.shown.some(({ lease, tied }) => {
+    const before = seen?.shown.find((each) => each.lease.name === lease.name)?.tied;
+    return before?.is_all && tied.values.some(({ name }) => !before.values.some((value) => value.name === name));
+  });
+}
+
+/**
+ * A lease keeps its index when a value is tied to it, so no condition of a deletion notices that.
+ * Give `key` and `seen` to EndsWith, and call check() before the deletion: it throws if more would end than was shown.
+ */
+export function useTiedCheck(deleted: DeletionTarget) {
+  const seen = useRef<Ends | "unlisted">();
+  const [key, setKey] = useState(0);
+  const check = async (signal = new AbortController().signal) => {
+    const shown = seen.current;
+    if (shown === "unlisted" || !hasMore(await readEnds(deleted, signal), shown)) return;
+    setKey((old) => old + 1);
+    throw new Error("More values have been tied to a lease meanwhile, and would end with it. Check the list. Nothing was deleted.");
+  };
+  return { key, seen, check };
 }
 
 function TiedNames({ lease, tied }: { lease: ListedValue; tied: TiedValues }) {
@@ -97,9 +124,10 @@ function TiedNames({ lease, tied }: { lease: ListedValue; tied: TiedValues }) {
 }
 
 /** It stays current while it is shown. `onShown`: it has said what it can, so the deletion may go ahead. */
-export function EndsWith(props: DeletionTarget & { onShown?(): void }) {
-  const { names, prefix, onShown } = props;
+export function EndsWith(props: DeletionTarget & { onShown?(): void; seen?: ReturnType<typeof useTiedCheck>["seen"] }) {
+  const { names, prefix, onShown, seen } = props;
   const { result, error } = usePolled(JSON.stringify(names ?? prefix), interval_ms, (signal) => readEnds(props, signal));
+  if (seen) seen.current = error === undefined ? result : "unlisted";
   const is_shown = result !== undefined || error !== undefined;
   useEffect(() => void (is_shown && onShown?.()), [is_shown]);
   const them = names?.length === 1 ? "it" : "them";

@@ -18,6 +18,8 @@ export interface UndoDetails {
   name?: string;
   /** The page follows this move after the undo. */
   way_back?: NamePair;
+  /** The index of a write that got no response and was found in the history. It may be somebody else's. */
+  found?: number;
   /** Looks for a write that got no response, and returns all indexes. A reload loses it. */
   settle?: (signal: AbortSignal) => Promise<readonly number[]>;
 }

@@ -130,10 +130,11 @@ interface OutlookProps {
   listing: Listing;
 }
 
-function Outlook({ restore: { preview, refusal, needs_command }, in_steps, command, listing }: OutlookProps) {
+function Outlook({ restore: { preview, refusal, needs_command, caution }, in_steps, command, listing }: OutlookProps) {
   const total = preview?.changes.length ?? 0;
   return (
     <>
+      {caution && <p class="warn" role="status">{caution}</p>}
       {refusal && <p class="warn" role="status">{refusal}</p>}
       {needs_command && <pre class="restore-command">{command}</pre>}
       {preview && preview.conflicts.length > 0 && <p class="warn" role="status">{conflictText(preview)}</p>}

@@ -26,6 +26,8 @@ export interface Restore {
   needs_command?: boolean;
   /** It needs no further click if it is one transaction and leaves nothing out. */
   is_confirmed?: boolean;
+  /** What the person must check before the write. */
+  caution?: string;
 }
 
 /** The changes are those that the node makes if it skips the conflicts. That also skips the other half of a move. */
@@ -74,10 +76,19 @@ export async function unrevertedText({ request }: Preview): Promise<string> {
   });
 }
 
+async function firstChangeAt(index: number, signal: AbortSignal) {
+  return (await readChanges({ since: index - 1, until: index }, { limit: 1, keys_only: "true" }, signal)).changes[0];
+}
+
 /** A store that was created again before a reload gives the same indexes to later writes. */
 async function isOwnWrite(index: number, made_ms: number, signal: AbortSignal): Promise<boolean> {
-  const [change] = (await readChanges({ since: index - 1, until: index }, { limit: 1, keys_only: "true" }, signal)).changes;
+  const change = await firstChangeAt(index, signal);
   return change !== undefined && Date.parse(change.time) <= made_ms + clock_error_ms;
+}
+
+async function foundText(index: number, signal: AbortSignal): Promise<string> {
+  const author = (await firstChangeAt(index, signal))?.by || "an unnamed client";
+  return `Your write got no response. The write at index ${index} by ${author} matches it. Check that it is yours before you undo it.`;
 }
 
 export async function readOwnUndo(change: Done, signal: AbortSignal): Promise<Restore> {
@@ -85,5 +96,7 @@ export async function readOwnUndo(change: Done, signal: AbortSignal): Promise<Re
   const [first] = indexes;
   if (first === undefined) return { preview: null, refusal: "The change was not applied, so there is nothing to undo." };
   const restore = await readRestore({ action: "undo", indexes }, signal);
+  const found = indexes.find((index) => !change.indexes.includes(index)) ?? change.found;
+  if (found !== undefined) return { ...restore, caution: await foundText(found, signal) };
   return { ...restore, is_confirmed: change.made_ms === undefined || (await isOwnWrite(first, change.made_ms, signal)) };
 }
