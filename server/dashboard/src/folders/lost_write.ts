@@ -30,8 +30,8 @@ export async function findWrite({ changes, is_step, comment, since, is_forced }:
     const wanted = planned.get(change.name);
     const has_content = wanted?.value === undefined || isSameValue(change.value, wanted.value);
     const replaced = change.previous?.index ?? 0;
-    const meets_condition =
-      wanted?.replaces === undefined ? is_forced || replaced <= since : replaced === wanted.replaces && !change.expiryChanged;
+    const is_same_version = replaced === wanted?.replaces && !change.expiryChanged;
+    const meets_condition = wanted?.replaces === undefined ? is_forced || replaced <= since : is_same_version;
     return wanted?.type === change.type && has_content && meets_condition && (change.comment ?? "") === (comment ?? "");
   };
   // A move also writes a target that is equal, and a deleted lease ends its tied values.
