@@ -324,7 +324,7 @@ scenario("copy: a rename without any response says so, and finds out later", asy
   await press(page, "Compare again");
   await toast(page).getByText("Renamed 1 value from old/ to new/.").waitFor();
   await row(page, "new/x").waitFor();
-  await undo(page);
+  await undo(page, "Undo 2 changes");
   same(await contents(client), { "old/x": "1" }, "after the undo");
   await close(/ERR_FAILED/);
 });

@@ -43,7 +43,7 @@ async function signIn(page, token) {
 }
 
 scenario("history: unit: moments and names as people type them", async () => {
-  const { fixedMoment, parseMoment, searchedPrefix, typedMoment } = await load("past/moments.ts", "events/event_filters.tsx");
+  const { fixedMoment, parseMoment, searchedPrefix, typedMoment } = await load("base/moments.ts", "events/event_filters.tsx");
   const now_ms = new Date(2026, 11, 26, 15).getTime();
   const shown = (typed) => typedMoment(parseMoment(typed, now_ms));
   same(["57", "1h 30min ago", "14:05", "16:05:09", "2026-12-24"].map(shown), ["57", "1h30m ago", "2026-12-26 14:05:00", "2026-12-25 16:05:09", "2026-12-24 00:00:00"], "moments");

@@ -218,10 +218,10 @@ scenario("settings: a discarded draft isn't offered to the next person", async (
   await row(page, "second").locator(".cell-name").click();
   await hasText(page, "second");
   await replaceText(page, "unsaved");
-  // Another tab signs out. This one doesn't reload, because of its unsaved text.
+  // Another tab signs out.
+  await page.context().clearCookies();
   await page.evaluate(() => new BroadcastChannel("cairn-session").postMessage(null));
   await signIn(token);
-  await button(page, "Revert").click();
   await row(page, "first").locator(".cell-name").click();
   await hasText(page, "first");
   equal(await button(page, "Bring it back").count(), 0, "offers of the draft");

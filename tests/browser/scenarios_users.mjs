@@ -198,6 +198,7 @@ scenario("users: administrators see users and roles beside the tokens", async (b
   await cluster.enable();
   await button(page, "Use a password instead").click();
   await submit(page, "root");
+  await button(page, "Users").click();
   await page.getByText("2 users · users are enabled · manage them with etcdctl").waitFor();
   await checkAccess(page, "the users");
   await button(page, "Roles").click();

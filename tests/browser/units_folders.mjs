@@ -4,7 +4,8 @@ import { equal, good, scenario } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 let loaded;
-const modules = () => (loaded ??= load("folders/import_reader.ts", "folders/import_plan.ts", "cluster/largest_folders.ts"));
+const modules = () =>
+  (loaded ??= load("folders/import_reader.ts", "folders/import_plan.ts", "base/name_lists.ts", "cluster/largest_folders.ts"));
 
 scenario("unit: an import reads an export however it was saved", async () => {
   const { readImport } = await modules();

@@ -2,7 +2,7 @@
 import { ArgumentError } from "cairn-client/arguments";
 import { CairnError } from "cairn-client/error";
 import { jsonRequest, type Request } from "cairn-client/requests";
-import { withLocalTimes } from "../past/moments";
+import { withLocalTimes } from "../base/moments";
 import type { Grant } from "./rights";
 
 /** Something that is wrong with a node, in its own words. */

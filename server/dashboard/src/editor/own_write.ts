@@ -3,7 +3,7 @@ import type { Bytes } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
 import { mayBeApplied } from "../connection/leader";
-import { findWrite } from "../folders/lost_write";
+import { findWrite } from "../parts/lost_write";
 import { tell } from "../parts/toast";
 
 export interface OwnWrite {

@@ -12,7 +12,7 @@ import { Store } from "../base/store";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
 import { Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
-import { earliestMs, isDuration, isIndex } from "../past/moments";
+import { earliestMs, isDuration, isIndex } from "../base/moments";
 import { bytesOfChanges, readChanges } from "../past/reading";
 import { eventCount, takePage, type Entry, type Hole, type Write } from "../past/timeline";
 import { containsWords } from "../base/value_rows";

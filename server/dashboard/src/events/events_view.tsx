@@ -15,7 +15,7 @@ import { FeedNote, PlaceBar, ReadablePrefixes } from "../parts/feed_view";
 import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
-import { timeText } from "../past/moments";
+import { timeText } from "../base/moments";
 import { formatPlace, openValue, type Place } from "../base/place";
 import { useStore } from "../base/store";
 import { eventCount, linesOf, type Entry, type Line } from "../past/timeline";

@@ -16,7 +16,7 @@ import { follow } from "./follow";
 import { createdText } from "./left_behind";
 import { applyPlan, forecast } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
-import { NeedsSteps, WriteLog } from "./write_log";
+import { NeedsSteps, WriteLog } from "../parts/write_log";
 
 type Subject = Omit<Route, "target">;
 

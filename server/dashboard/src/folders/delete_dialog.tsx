@@ -11,11 +11,11 @@ import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import { NameLines } from "../parts/out_of_sight";
 import { useRead } from "../parts/use_read";
-import { ReadFailure } from "../past/read_failure";
-import { Changed, countFolder, deleteFolder, type FolderCount } from "./deletion";
+import { ReadFailure } from "../parts/read_failure";
+import { Changed, countFolder, deleteFolder, type FolderCount } from "../parts/deletion";
 import { createdText } from "./left_behind";
 import { commandLine, commentOption, TaskStatus, useObstacle, useTask, type FolderDialogProps } from "./task";
-import { NeedsSteps, WriteLog } from "./write_log";
+import { NeedsSteps, WriteLog } from "../parts/write_log";
 
 /** For more values, the person has to type the folder's name. */
 const clicked_away_max = 20;

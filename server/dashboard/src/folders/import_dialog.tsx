@@ -12,7 +12,7 @@ import { hiddenItems, ImportPreview, type Filter } from "./import_preview";
 import type { Fault } from "./import_text";
 import { applyPlan } from "./node_plan";
 import { TaskStatus, useObstacle, useTask, type Task, type FolderDialogProps } from "./task";
-import { NeedsSteps, WriteLog, type ShowProgress, type WriteOptions } from "./write_log";
+import { NeedsSteps, WriteLog, type ShowProgress, type WriteOptions } from "../parts/write_log";
 
 interface ImportOptions extends WriteOptions {
   prefix: string;

@@ -58,11 +58,3 @@ export function omissionsOf(entries: readonly PlacedEntry[], replaces: boolean, 
   }
   return omissions;
 }
-
-/** Returns the longest folder that has all these names. A name that ends with a slash is in the folder above. */
-export function commonFolder(names: readonly string[]): string {
-  const above = (name: string) => name.slice(0, name.slice(0, -1).lastIndexOf("/") + 1);
-  let folder = above(names[0] ?? "");
-  for (const name of names) while (folder !== "" && (name === folder || !name.startsWith(folder))) folder = above(folder);
-  return folder;
-}

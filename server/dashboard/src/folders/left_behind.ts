@@ -1,7 +1,7 @@
 // Names what others have written while a dialog was open. No plan touches those values.
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
-import { namesText } from "./node_plan";
+import { namesText } from "../base/name_lists";
 
 /** The write has succeeded, and its message waits no longer than this. */
 export const check_timeout = "3s";

@@ -2,12 +2,11 @@
 // quotas and sizes, and orders the steps. See "Apply a large change in steps" in server/docs/changes.md.
 import { CairnError, hasStatus } from "cairn-client/error";
 import { planPage, type PlanPage, type PlannedChange, type PlanRequest, type Position } from "cairn-client/plans";
-import { visibleName } from "../base/bytes";
-import { count } from "../base/format";
+import { namesText } from "../base/name_lists";
 import { currentNodes } from "../connection/connection";
 import { isTooLarge } from "../connection/write_limits";
 import { syncSender } from "./sync_slices";
-import { NeedsSteps, type WriteLog, type WriteOptions } from "./write_log";
+import { NeedsSteps, type WriteLog, type WriteOptions } from "../parts/write_log";
 
 /** What the node says about applying a request. */
 export interface Forecast {
@@ -21,10 +20,6 @@ export interface Forecast {
   /** The token may make none of the changes. */
   is_read_only: boolean;
   refusal?: CairnError;
-}
-
-export function namesText([first = "", ...others]: readonly string[]): string {
-  return `${visibleName(first)}${others.length > 0 ? ` and ${count(others.length)} more` : ""}`;
 }
 
 function changedText(names: readonly string[]): string {

@@ -7,7 +7,7 @@ import { connection } from "../connection/connection";
 import { nameWord, shellWord, targetOptions } from "../connection/curl";
 import { useLacksLeader } from "../connection/leader";
 import { recount } from "./usage";
-import type { ShowProgress } from "./write_log";
+import type { ShowProgress } from "../parts/write_log";
 
 export interface Task {
   is_busy: boolean;

@@ -1,7 +1,7 @@
 // Fields whose text counts when the person presses Enter, leaves the field or picks a suggestion.
 import { useEffect, useId, useState } from "preact/hooks";
 import { serverNow } from "../connection/clock";
-import { parseMoment, typedMoment } from "./moments";
+import { parseMoment, typedMoment } from "../base/moments";
 
 interface Props {
   label: string;

@@ -12,8 +12,8 @@ import { Menu } from "../parts/menu";
 import { SidePanel } from "../parts/side_panel";
 import { LockBadge } from "../parts/value_marks";
 import { closeValue, formatPlace, type Place } from "../base/place";
-import { timeText } from "./moments";
-import { ReadFailure } from "./read_failure";
+import { timeText } from "../base/moments";
+import { ReadFailure } from "../parts/read_failure";
 import { useRead } from "../parts/use_read";
 import { usualConsistency } from "./reading";
 

@@ -3,7 +3,7 @@ import { isMissing } from "cairn-client/error";
 import type { PlanRequest } from "cairn-client/plans";
 import { mayRead } from "../connection/rights";
 import { session } from "../connection/session";
-import { commonFolder } from "../folders/import_plan";
+import { commonFolder } from "../base/name_lists";
 import { check_timeout, leftBehindText } from "../folders/left_behind";
 import { forecast } from "../folders/node_plan";
 import { readPreview, type Preview } from "../folders/plan_preview";

@@ -4,7 +4,7 @@ import type { PlannedChange } from "cairn-client/plans";
 import { isSameValue } from "../base/bytes";
 import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
-import { commonFolder } from "./import_plan";
+import { commonFolder } from "../base/name_lists";
 
 interface IntendedChange extends PlannedChange {
   /** The index that its condition names. Missing: any index up to `since`. */

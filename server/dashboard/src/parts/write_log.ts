@@ -5,8 +5,8 @@ import { count } from "../base/format";
 import { problemText } from "../connection/api";
 import { mayBeApplied } from "../connection/leader";
 import { too_large_text } from "../connection/write_limits";
-import type { NamePair } from "../parts/last_change";
-import { tell } from "../parts/toast";
+import type { NamePair } from "./last_change";
+import { tell } from "./toast";
 import { findWrite, type Intent } from "./lost_write";
 
 /** The preview promised one transaction, so the person must agree to several. */

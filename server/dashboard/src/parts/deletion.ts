@@ -4,7 +4,7 @@ import type { Operation } from "cairn-client/requests";
 import { cairn } from "../connection/connection";
 import { readPage } from "../connection/lease_reads";
 import { operationsMax } from "../connection/write_limits";
-import { namesText } from "./node_plan";
+import { namesText } from "../base/name_lists";
 import { NeedsSteps, type WriteLog, type WriteOptions } from "./write_log";
 
 /** A value as the list showed it. */
