@@ -1,0 +1,15 @@
+// The claims of an outside identity, or those that a token demands. Plain values, for any thread.
+#pragma once
+
+#include <set>
+#include <string>
+#include <utility>
+
+namespace cairn::fsm {
+
+// A name and a value. The name of a nested claim, or of one that starts with a slash, is its JSON
+// pointer. A number or a boolean is its JSON text, and a list is one claim for each element.
+using Claim = std::pair<std::string, std::string>;
+using Claims = std::set<Claim>;
+
+}  // namespace cairn::fsm
