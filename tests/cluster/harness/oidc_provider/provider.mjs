@@ -2,7 +2,7 @@
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
-import Provider from 'oidc-provider';
+import Provider, { interactionPolicy } from 'oidc-provider';
 
 const { port, clients, accounts, audience } = JSON.parse(process.argv[2]);
 const url = `http://127.0.0.1:${port}`;
@@ -21,6 +21,10 @@ async function grantEverything(context) {
   return grant;
 }
 
+// Native applications would have to ask for consent each time.
+const policy = interactionPolicy.base();
+policy.remove('consent');
+
 const provider = new Provider(url, {
   clients,
   jwks: { keys: [key] },
@@ -29,6 +33,7 @@ const provider = new Provider(url, {
   conformIdTokenClaims: false, // as with most companies' providers, the ID token has the claims
   findAccount: (_, id) => accounts[id] && { accountId: id, claims: () => ({ ...accounts[id], sub: id }) },
   loadExistingGrant: grantEverything,
+  interactions: { policy },
   pkce: { required: () => true },
   renderError: (context, error) => { context.body = error; },
   features: {
