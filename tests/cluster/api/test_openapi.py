@@ -106,6 +106,7 @@ def requests(cluster, name):
         "createToken": (b'{"name":"x","grants":[{"access":"admin"}],"ttl":"1s"}', as_json, ""),
         "forget": (b'{"before":0}', as_json, ""), "getHistoryPart": (None, {}, "?after=0"),
         "confirmBackups": (b'{"ages_ms":{}}', as_json, ""),
+        "updateToken": (b'{"ttl":"1h"}', as_json, "0123456789abcdef"),
         "revokeToken": (None, {}, "0123456789abcdef"), "authenticate": (b'{"name":"x","password":"y"}', as_json, ""),
         "createStore": (b'{"name":"default"}', as_json, ""), "updateStore": (b'{"max_bytes":1000}', as_json, "default"),
         "getStore": (None, {}, "default"),

@@ -256,7 +256,8 @@ class RealProvider:
                  "code_challenge": base64url(hashlib.sha256(verifier.encode()).digest())}
         address = self.sign_in(f"{self.discovery['authorization_endpoint']}?{urllib.parse.urlencode(query)}", email)
         code = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(address).query))["code"]
-        return {"issuer": name, "code": code, "code_verifier": verifier, "redirect_uri": self.redirect_uris[0], "nonce": nonce}
+        return {"issuer": name, "code": code, "code_verifier": verifier, "nonce": nonce,
+                "redirect_uri": self.redirect_uris[0]}
 
     @staticmethod
     def _fetch(url: str, form: Optional[Json] = None) -> Json:

@@ -11,7 +11,8 @@ VERSION = max(int(VERSIONS[-2]), OLDEST_SERVED_VERSION)
 # The names of the tests that use a feature of a version. An entry has no effect once there is a later one.
 NEWER = {26: ("test_a_create_with_a_ttl_or_a_lease_is_a_lock", "test_a_setting_comes_back_with_its_time_of_expiry",
               "test_a_move_keeps_all_but_the_name", "test_one_name_selects_both_halves",
-              "test_each_add_gets_a_number_of_its_own", "test_python_client_examples")}
+              "test_each_add_gets_a_number_of_its_own", "test_python_client_examples",
+              "test_a_token_gets_new_rights_and_keeps_its_secret", "test_a_jwt_works_on_every_api_without_a_log_entry")}
 # These need a new cluster. The ones here come from `cairn recover`, which raises the indexes, keeps the old files,
 # and retires the ids of the other members.
 NEW_CLUSTER = (

@@ -68,6 +68,7 @@ def test_a_token_allows_what_it_says_on_every_way_in(token_cluster):
                 limited.post("secret", {"get": {}}), limited.request("GET", "/v1/values"),
                 limited.request("GET", "/v1/raw/secret"), limited.request("GET", "/v1/values?prefix=app"),
                 limited.request("GET", "/v1/tokens"), limited.request("GET", "/v1/cluster/backup"),
+                limited.request("PATCH", "/v1/tokens/0123456789abcdef", {"ttl": "1h"}),
                 limited.request("POST", "/v1/cluster/snapshot"), limited.request("DELETE", "/v1/cluster/members/1")):
             assert refused.status == 403 and refused.json["code"] == "FORBIDDEN", refused
         for transport in TRANSPORTS:

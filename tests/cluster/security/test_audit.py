@@ -56,7 +56,8 @@ def test_administrative_requests_have_one_line_with_their_status(make_cluster):
     client = node.client()
     for method, target, body, status in (
             ("GET", "/v1/tokens", None, 200), ("POST", "/v1/tokens", {"name": "x", "grants": [{"access": "admin"}]}, 201),
-            ("POST", "/v1/tokens", {}, 400), ("DELETE", f"/v1/tokens/{token_id}", None, 200),
+            ("POST", "/v1/tokens", {}, 400), ("PATCH", f"/v1/tokens/{token_id}", {"ttl": "1h"}, 200),
+            ("DELETE", f"/v1/tokens/{token_id}", None, 200),
             ("DELETE", f"/v1/tokens/{token_id}", None, 404), ("POST", "/v1/session", None, 201),
             ("DELETE", "/v1/session", None, 204), ("POST", "/v1/cluster/snapshot", None, 200),
             ("GET", "/v1/cluster/backup", None, 200), ("POST", "/v1/cluster/leader", {"id": 1}, 200),

@@ -210,6 +210,12 @@ def test_transactions(directory):
 
 
 @benchmark
+def test_identities(directory):
+    needs("wrk")
+    check_figures(run("identities", directory, "--rounds 2"), "cairn put", "cairn get")
+
+
+@benchmark
 def test_users(directory):
     needs("wrk")
     check_figures(run("users", directory, "--rounds 2"), "against a token's", "against probes")

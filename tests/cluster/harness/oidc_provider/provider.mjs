@@ -49,7 +49,7 @@ async function signIn(request, response) {
     return;
   }
   const form = new URLSearchParams(await text(request));
-  const accountId = form.has('cancel') ? undefined : Object.keys(accounts).find((id) => accounts[id].email === form.get('login'));
+  const accountId = !form.has('cancel') && Object.keys(accounts).find((id) => accounts[id].email === form.get('login'));
   await provider.interactionFinished(request, response, accountId ? { login: { accountId } } : { error: 'access_denied' });
 }
 
