@@ -109,7 +109,7 @@ void encode_seed_value(const Value& value, seed::Value& message) {
 std::optional<Output> find_outcome(const StateMachine& machine, const Idempotency& idempotency,
                                    TokenId sender) {
     const TokenId owner =
-        machine.version() >= strict_access_version ? machine.tokens()->owner_of(sender) : 0;
+        machine.version() >= strict_access_version ? machine.tokens()->account_of(sender) : 0;
     std::string key(idempotency.key);
     const KeptOutcome* const kept =
         key.empty()
@@ -286,6 +286,14 @@ void append_sender(TokenId sender, std::string& command) {
     append_serialized(last, command);
 }
 
+void append_identity(const Token& identity, std::string& command) {
+    server::v1::Command last;
+    last.mutable_identity()->set_name(identity.name);
+    last.mutable_identity()->mutable_matches()->Add(identity.matches.begin(),
+                                                    identity.matches.end());
+    append_serialized(last, command);
+}
+
 void append_administrator(std::string_view token_name, std::string& command) {
     if (!token_name.empty()) {
         append_field(server::v1::Command::kAdministratorFieldNumber, token_name, command);
@@ -313,7 +321,7 @@ bool grows_tokens(std::string_view command) {
     server::v1::Command parsed;
     return changes_tokens(command) &&
            parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&
-           (parsed.has_users() ? grows_users(parsed.users()) : parsed.tokens().revoke() == 0);
+           (parsed.has_users() ? grows_users(parsed.users()) : parsed.tokens().create_size() > 0);
 }
 
 bool needs_room(std::string_view command) {

@@ -104,6 +104,8 @@ std::optional<PlainSet> read_plain_set(std::string_view command);
 void append_comment(std::string_view comment, std::string& command);
 // Adds to a complete command which token sent it. The state machine decides whether it may.
 void append_sender(TokenId sender, std::string& command);
+// Beside the sender, for a token of TokenTable::identity_of().
+void append_identity(const Token& identity, std::string& command);
 // Instead of a sender, for a cluster administrator's command in another store than the default one.
 void append_administrator(std::string_view token_name, std::string& command);
 // Adds that the command may not grow the data, whatever the store's own limit allows.

@@ -405,7 +405,7 @@ std::size_t CostEstimator::replayed_bytes(const StateMachine& machine, std::stri
         const KeptOutcome* const kept = machine.kept().find(kept_key, machine.time_ns());
         return kept == nullptr ? 0 : kept->output.value_bytes();
     };
-    const TokenId owner = machine.tokens()->owner_of(sender);
+    const TokenId owner = machine.tokens()->account_of(sender);
     return std::max(bytes_under(key), owner == 0 ? 0 : bytes_under(private_key(owner, key)));
 }
 

@@ -112,7 +112,7 @@ std::uint64_t client_key_hash(const Idempotency& idempotency) {
 // An unused number doesn't end the search, because the refusal before a success expires first.
 FoundKey find_key(const StateMachine& machine, const Idempotency& idempotency, TokenId sender) {
     const TokenId owner =
-        machine.version() >= strict_access_version ? machine.tokens()->owner_of(sender) : 0;
+        machine.version() >= strict_access_version ? machine.tokens()->account_of(sender) : 0;
     const std::string prefix = derived_key_prefix(idempotency);
     FoundKey found;
     for (std::uint64_t number = 0; number < key_numbers_max; ++number) {

@@ -109,7 +109,7 @@ Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
     const std::optional<PlainSet> set = read_plain_set(bytes);
     if (set && !machine_.freeze_.is_frozen() && !machine_.is_suspended() &&
         is_storable_name(set->name, machine_.version_) && set->value.size() <= value_bytes_max) {
-        set_sender(set->sender, {});
+        set_sender({*machine_.tokens_, set->sender}, {});
         return run(
             single_write(Output::Kind::set,
                          {.action = Write::Action::put, .name = set->name, .value = set->value}));
@@ -123,7 +123,7 @@ Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
     if (const Status status = check_freeze(machine_.freeze_, command); status != Status::ok) {
         return {.status = status};
     }
-    set_sender(command.sender(), command.administrator());
+    set_sender({*machine_.tokens_, command}, command.administrator());
     if (!command.comment().empty() && !set_comment(command.comment())) {
         return {.status = Status::invalid};
     }
@@ -272,10 +272,10 @@ Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command, bo
     if (machine_.version_ < etcd_version) {
         return {.status = Status::invalid, .kind = Output::Kind::etcd};
     }
-    if (sender_token_ == nullptr && !machine_.tokens_->trusts(sender_)) {
+    if (sender_.token() == nullptr && !machine_.tokens_->trusts(sender_.id())) {
         return {.status = Status::unauthorized, .kind = Output::Kind::etcd};
     }
-    return EtcdCommands(machine_, sender_token_, stamp_ns_, events_).run(command, is_awaited);
+    return EtcdCommands(machine_, sender_.token(), stamp_ns_, events_).run(command, is_awaited);
 }
 
 Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
@@ -338,10 +338,10 @@ Output StateMachine::Interpreter::run(const server::v1::FreezeCommand& command) 
 }
 
 Status StateMachine::Interpreter::check_administrator() const {
-    if (sender_token_ == nullptr) {
-        return machine_.tokens_->trusts(sender_) ? Status::ok : Status::unauthorized;
+    if (sender_.token() == nullptr) {
+        return machine_.tokens_->trusts(sender_.id()) ? Status::ok : Status::unauthorized;
     }
-    return sender_token_->allows(Access::admin) ? Status::ok : Status::forbidden;
+    return sender_.token()->allows(Access::admin) ? Status::ok : Status::forbidden;
 }
 
 Status StateMachine::Interpreter::forget(Index index) {
@@ -356,14 +356,13 @@ Status StateMachine::Interpreter::forget(Index index) {
     return Status::ok;
 }
 
-void StateMachine::Interpreter::set_sender(TokenId id, std::string_view administrator) {
-    sender_ = id;
-    sender_token_ = machine_.tokens_->find(id);
+void StateMachine::Interpreter::set_sender(Sender sender, std::string_view administrator) {
+    sender_ = std::move(sender);
     const bool is_valid = !administrator.empty() && administrator.size() <= token_name_bytes_max &&
                           valid_name(administrator);
-    const std::string_view name = sender_token_ != nullptr ? sender_token_->name
-                                  : is_valid               ? administrator
-                                                           : std::string_view();
+    const std::string_view name = sender_.token() != nullptr ? sender_.token()->name
+                                  : is_valid                 ? administrator
+                                                             : std::string_view();
     if (!name.empty() && machine_.last_author_.author() != name) {
         machine_.last_author_ = Attribution(name);
     }
@@ -392,7 +391,7 @@ Output StateMachine::Interpreter::run(const Write& write) {
 }
 
 Output StateMachine::Interpreter::carry_out(const Write& write) {
-    Write::Outcome outcome = WriteEngine(machine_, write, events_).run(sender_token_);
+    Write::Outcome outcome = WriteEngine(machine_, write, events_).run(sender_.token());
     if (outcome.refusal != Status::ok) {
         return {.status = outcome.refusal, .kind = write.kind};
     }
@@ -404,7 +403,7 @@ Output StateMachine::Interpreter::carry_out(const Write& write) {
 Output StateMachine::Interpreter::carry_out_once(const Write& write) {
     const Idempotency& idempotency = write.idempotency;
     const TokenId owner =
-        machine_.version_ >= strict_access_version ? machine_.tokens_->owner_of(sender_) : 0;
+        machine_.version_ >= strict_access_version ? machine_.tokens_->account_of(sender_.id()) : 0;
     std::string key(idempotency.key);
     const KeptOutcome* const kept =
         machine_.kept_.find_for(owner, idempotency.fingerprint, key, machine_.time_ns_);

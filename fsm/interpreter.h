@@ -2,6 +2,7 @@
 #pragma once
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/access/sender.h"
 #include "fsm/write_engine.h"
 
 namespace cairn::fsm {
@@ -15,7 +16,7 @@ class StateMachine::Interpreter {
     Output run(std::string_view bytes, bool is_awaited = true);
 
  private:
-    void set_sender(TokenId id, std::string_view administrator);
+    void set_sender(Sender sender, std::string_view administrator);
     // Call it after set_sender(). Returns false if the comment is invalid.
     bool set_comment(std::string_view comment);
     Output run(const server::v1::Command& command, bool is_awaited);
@@ -36,8 +37,7 @@ class StateMachine::Interpreter {
     StateMachine& machine_;
     std::int64_t stamp_ns_;  // of the entry; not before the machine's time
     std::vector<Event>& events_;
-    TokenId sender_ = 0;
-    const Token* sender_token_ = nullptr;  // until the tokens change
+    Sender sender_;  // its token is valid until the tokens change
 };
 
 }  // namespace cairn::fsm

@@ -1,7 +1,9 @@
 # The state machine: pure, deterministic; knows the AtomicValue messages and nothing of Raft.
 fsm_sources = files(
   'access/rights.cc',
+  'access/sender.cc',
   'access/token_command.cc',
+  'access/token_format.cc',
   'access/tokens.cc',
   'access/user_command.cc',
   'access/users.cc',

@@ -6,11 +6,9 @@
 namespace cairn::fsm {
 
 Status StateMachine::Quota::check(const Token* sender) const {
-    if (sender != nullptr) {
-        for (const Grant& grant : sender->grants) {
-            if (grant.max_bytes != 0 && !fits(grant.prefix, grant.max_bytes)) {
-                return Status::grant_full;
-            }
+    for (const Grant* const grant : limits_of(sender)) {
+        if (!fits(grant->prefix, grant->max_bytes)) {
+            return Status::grant_full;
         }
     }
     const std::uint64_t bytes_max = is_cluster_full_ ? 0 : machine_.limits_.data_bytes_max;
@@ -23,15 +21,40 @@ std::vector<QuotaUse> StateMachine::Quota::uses(const Token* sender) const {
         found.push_back(
             {prefix, free_bytes(prefix, bytes_max), {added_bytes(prefix), freed_bytes(prefix)}});
     };
-    if (sender != nullptr) {
-        for (const Grant& grant : sender->grants) {
-            if (grant.max_bytes != 0) {
-                add(grant.prefix, grant.max_bytes);
-            }
-        }
+    for (const Grant* const grant : limits_of(sender)) {
+        add(grant->prefix, grant->max_bytes);
     }
     add({}, machine_.limits_.data_bytes_max);
     return found;
+}
+
+std::vector<const Grant*> StateMachine::Quota::limits_of(const Token* sender) const {
+    std::vector<const Grant*> limits;
+    if (sender == nullptr) {
+        return limits;
+    }
+    const auto add = [&limits](const Token& token) {
+        for (const Grant& grant : token.grants) {
+            if (grant.max_bytes != 0) {
+                limits.push_back(&grant);
+            }
+        }
+    };
+    if (!sender->bound || sender->bound->size() == 1) {
+        add(*sender);
+        return limits;
+    }
+    std::set<TokenId> charged;
+    for (const Write::Operation& operation : write_.operations) {
+        const auto oldest = std::ranges::find_if(*sender->bound, [&](const auto& token) {
+            return token->allows({Access::write, operation.name});
+        });
+        if (operation.action == Write::Action::put && oldest != sender->bound->end() &&
+            charged.insert((*oldest)->id).second) {
+            add(**oldest);
+        }
+    }
+    return limits;
 }
 
 // From the cheapest question to the most expensive.

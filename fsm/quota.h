@@ -31,6 +31,9 @@ class StateMachine::Quota {
     std::vector<QuotaUse> uses(const Token* sender) const;
 
  private:
+    // The sender's grants with max_bytes. Each put of an identity counts against the oldest of its
+    // tokens that allows it.
+    std::vector<const Grant*> limits_of(const Token* sender) const;
     bool fits(std::string_view prefix, std::uint64_t bytes_max) const;
     std::uint64_t free_bytes(std::string_view prefix, std::uint64_t bytes_max) const;
     std::uint64_t added_bytes(std::string_view prefix) const;

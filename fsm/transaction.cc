@@ -485,7 +485,7 @@ Reading read_transaction(const StateMachine& machine, std::string_view command) 
         return refused(Status::invalid);
     }
     if (const Status rights =
-            check_rights(*write, parsed.sender(), *machine.tokens(), machine.version());
+            check_rights(*write, {*machine.tokens(), parsed}, *machine.tokens(), machine.version());
         rights != Status::ok) {
         return refused(rights);
     }
@@ -519,11 +519,11 @@ Reading try_transaction(const StateMachine& machine, std::string_view command) {
     if (!write || std::ranges::any_of(write->operations, needs_state)) {
         return reading;
     }
-    reading.output.status =
-        check_rights(*write, parsed.sender(), *machine.tokens(), machine.version());
+    const Sender sender(*machine.tokens(), parsed);
+    reading.output.status = check_rights(*write, sender, *machine.tokens(), machine.version());
     if (reading.output.status == Status::ok) {
         reading.quotas = StateMachine::Quota(machine, *write, parsed.comment().size(), false)
-                             .uses(machine.tokens()->find(parsed.sender()));
+                             .uses(sender.token());
     }
     return reading;
 }

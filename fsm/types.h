@@ -97,6 +97,8 @@ constexpr Version comments_version = 25;
 constexpr Version marks_version = 26;
 constexpr Version moves_version = 26;
 constexpr Version counters_version = 26;
+constexpr Version identities_version = 26;
+constexpr Version token_updates_version = 26;
 // Nodes can replay all versions, but serve only from this one on. They raise older data to it at
 // once, and refuse peers that support less.
 constexpr Version oldest_served_version = 25;

@@ -29,11 +29,12 @@ std::vector<NameUse> uses_of(const Write& write, Version version) {
     return uses;
 }
 
-Status check_rights(const Write& write, TokenId sender, const TokenTable& tokens, Version version) {
-    if (tokens.trusts(sender)) {
+Status check_rights(const Write& write, const Sender& sender, const TokenTable& tokens,
+                    Version version) {
+    if (tokens.trusts(sender.id())) {
         return Status::ok;
     }
-    const Token* const token = tokens.find(sender);
+    const Token* const token = sender.token();
     if (token == nullptr) {
         return Status::unauthorized;
     }

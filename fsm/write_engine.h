@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "fsm/access/sender.h"
 #include "fsm/command.h"
 #include "fsm/counter.h"
 #include "fsm/state_machine.h"
@@ -148,7 +149,8 @@ struct Write {
 // The rights that a write needs.
 std::vector<NameUse> uses_of(const Write& write, Version version);
 // Status::ok, unauthorized or forbidden.
-Status check_rights(const Write& write, TokenId sender, const TokenTable& tokens, Version version);
+Status check_rights(const Write& write, const Sender& sender, const TokenTable& tokens,
+                    Version version);
 
 // The caller limits what remove_range deletes.
 //

@@ -93,6 +93,7 @@ class Rights {
 
     bool is_admin() const { return is_admin_; }
     std::size_t memory_bytes() const;
+    friend bool operator==(const Rights&, const Rights&) = default;
 
  private:
     // Sorted, and no two overlap. No `end` is empty.

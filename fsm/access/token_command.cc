@@ -1,8 +1,12 @@
 #include "fsm/access/token_command.h"
 
+#include <algorithm>
+#include <iterator>
 #include <limits>
 #include <memory>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "cairn/server/v1/command.pb.h"
 
@@ -49,7 +53,7 @@ const Token* parent_for(const Token& child, const Token* sender, Index index,
 
 void inherit(const Token& parent, Token& child) {
     child.name = parent.name;
-    child.grants = parent.grants;
+    child.grants = parent.bound ? std::vector<Grant>() : parent.grants;
     if (parent.deadline_ns != 0 &&
         (child.deadline_ns == 0 || child.deadline_ns > parent.deadline_ns)) {
         child.deadline_ns = parent.deadline_ns;
@@ -60,10 +64,18 @@ void inherit(const Token& parent, Token& child) {
 Output add(Token token, const TokenCommandEntry& entry, const Token* sender, bool may_create,
            TokenTable& table) {
     token.index = entry.index;
-    if (token.kind > Token::Kind::session || !set_deadline(entry.time_ns, token)) {
+    const bool is_identity =
+        token.kind == Token::Kind::identity && entry.version >= identities_version;
+    token.revision = 0;
+    if ((token.kind > Token::Kind::session && !is_identity) ||
+        !set_deadline(entry.time_ns, token)) {
         return {.status = Status::invalid, .kind = token_output};
     }
-    if (token.kind != Token::Kind::token) {
+    if (is_identity) {
+        if (!table.identity_of(token.id, token.name, token.matches)) {
+            return {.status = Status::unauthorized, .kind = token_output};
+        }
+    } else if (token.kind != Token::Kind::token) {
         const Token* const parent = parent_for(token, sender, entry.index, table);
         if (parent == nullptr) {
             return {.status = refusal(sender), .kind = token_output};
@@ -90,9 +102,9 @@ Output add(Token token, const TokenCommandEntry& entry, const Token* sender, boo
 
 Output create(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
               SharedTokens& tokens) {
-    const Token* const sender = tokens->find(entry.sender);
+    const Token* const sender = entry.sender.token();
     const bool may_create =
-        tokens->trusts(entry.sender) || command.by_operator() || is_admin(sender);
+        tokens->trusts(entry.sender.id()) || command.by_operator() || is_admin(sender);
     auto next = std::make_shared<TokenTable>(*tokens);
     if (command.by_operator()) {
         next->remove(command.create(0).id());  // one without all rights
@@ -123,7 +135,7 @@ Output create_for_operator(const server::v1::TokenCommand& command, const TokenC
                            SharedTokens& tokens) {
     const Token token = decode_token(command.create(0));
     if (command.create_size() != 1 || token.kind != Token::Kind::token ||
-        !token.is_permanent_admin()) {
+        !token.is_permanent_admin() || token.is_bound()) {
         return {.status = Status::invalid, .kind = token_output};
     }
     const Token* const existing = tokens->find(token.id);
@@ -139,6 +151,68 @@ Output create_for_operator(const server::v1::TokenCommand& command, const TokenC
     return {.kind = token_output, .index = index};
 }
 
+Value message_of(const Token& token) {
+    server::v1::Token message;
+    encode_token(token, message);
+    return {Bytes(message.SerializeAsString()), token.index};
+}
+
+// Returns nullopt if the result is invalid.
+std::optional<Token> updated(Token token, const server::v1::TokenUpdate& update,
+                             std::int64_t time_ns) {
+    if (!update.grants().empty()) {
+        token.grants.clear();
+        std::ranges::transform(update.grants(), std::back_inserter(token.grants),
+                               decode_token_grant);
+    }
+    bool takes_max_bytes = update.max_bytes() == 0;
+    for (Grant& grant : token.grants) {
+        if (update.has_max_bytes() && grant.access == Access::write) {
+            grant.max_bytes = update.max_bytes();
+            takes_max_bytes = true;
+        }
+    }
+    token.deadline_ns = update.has_ttl_ns() ? update.ttl_ns() : token.deadline_ns;
+    ++token.revision;
+    const bool is_valid = takes_max_bytes &&
+                          (!update.has_ttl_ns() || set_deadline(time_ns, token)) &&
+                          is_valid_token(token);
+    return is_valid ? std::optional(std::move(token)) : std::nullopt;
+}
+
+Output update(const server::v1::TokenUpdate& update, const TokenCommandEntry& entry,
+              SharedTokens& tokens) {
+    const auto refused = [](Status status) {
+        return Output{.status = status, .kind = token_output};
+    };
+    if (!tokens->trusts(entry.sender.id()) && !is_admin(entry.sender.token())) {
+        return refused(refusal(entry.sender.token()));
+    }
+    const Token* const target = tokens->find(update.id());
+    if (target == nullptr) {
+        return refused(Status::not_found);
+    }
+    // A node would give the token of its file all rights again at its next start.
+    if (target->kind != Token::Kind::token || target->is_from_file) {
+        return refused(Status::already_exists);
+    }
+    if (update.has_prev_revision() && update.prev_revision() != target->revision) {
+        return refused(Status::idempotency_mismatch);
+    }
+    std::optional<Token> token = updated(*target, update, entry.time_ns);
+    if (!token) {
+        return refused(Status::invalid);
+    }
+    if (!token->is_permanent_admin() && !tokens->can_spare(target->id)) {
+        return refused(Status::conflict);
+    }
+    Output output{.kind = token_output, .index = target->index, .value = message_of(*token)};
+    auto next = std::make_shared<TokenTable>(*tokens);
+    next->update(*std::move(token));
+    tokens = std::move(next);
+    return output;
+}
+
 bool may_revoke(const Token* sender, const Token* target, const TokenTable& table) {
     if (is_admin(sender)) {
         return true;
@@ -146,7 +220,9 @@ bool may_revoke(const Token* sender, const Token* target, const TokenTable& tabl
     if (sender == nullptr || target == nullptr) {
         return false;
     }
-    const bool is_own_login = target->kind == Token::Kind::login && target->id == sender->parent;
+    const bool is_own_login =
+        (target->kind == Token::Kind::login && target->id == sender->parent) ||
+        (target->kind == Token::Kind::identity && target->id == table.owner_of(sender->id));
     const Token* ancestor = target;
     while (ancestor != nullptr && ancestor->id != sender->id) {
         ancestor = table.find(ancestor->parent);
@@ -155,13 +231,14 @@ bool may_revoke(const Token* sender, const Token* target, const TokenTable& tabl
 }
 
 Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) {
-    const Token* const sender = tokens->find(entry.sender);
+    const Token* const sender = entry.sender.token();
     const Token* const target = tokens->find(id);
-    if (!tokens->trusts(entry.sender) && !may_revoke(sender, target, *tokens)) {
+    if (!tokens->trusts(entry.sender.id()) && !may_revoke(sender, target, *tokens)) {
         return {.status = refusal(sender), .kind = token_output};
     }
     // Only a UserCommand can remove a user or its password token.
-    if (target == nullptr || target->kind > Token::Kind::session) {
+    if (target == nullptr ||
+        (target->kind > Token::Kind::session && target->kind != Token::Kind::identity)) {
         return {.status = Status::not_found, .kind = token_output};
     }
     Output output{.kind = token_output, .index = target->index};
@@ -169,6 +246,7 @@ Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) 
         output.status = Status::conflict;
         return output;
     }
+    output.value = message_of(*target);
     auto next = std::make_shared<TokenTable>(*tokens);
     next->remove(id);
     if (target->kind == Token::Kind::token && entry.version >= strict_access_version) {
@@ -182,6 +260,9 @@ Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) 
 
 Output run_token_command(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
                          SharedTokens& tokens) {
+    if (command.has_update() && entry.version >= token_updates_version) {
+        return update(command.update(), entry, tokens);
+    }
     const bool creates = command.create_size() > 0;
     if (creates == (command.revoke() != 0) || (command.by_operator() && !creates) ||
         command.create_size() > created_at_once_max) {

@@ -1,9 +1,10 @@
-// Carries out the commands that create and revoke access tokens. Internal to the state machine;
-// deterministic.
+// Carries out the commands that create, update and revoke access tokens. Internal to the state
+// machine; deterministic.
 #pragma once
 
 #include <cstdint>
 
+#include "fsm/access/sender.h"
 #include "fsm/access/tokens.h"
 #include "fsm/types.h"
 
@@ -13,9 +14,9 @@ class TokenCommand;
 
 namespace cairn::fsm {
 
-// The entry of a command: who sent it (0: no token), its index, log time and cluster version.
+// The entry of a command: who sent it, its index, log time and cluster version.
 struct TokenCommandEntry {
-    TokenId sender = 0;
+    Sender sender;
     Index index = 0;
     std::int64_t time_ns = 0;
     Version version = tokens_version;
@@ -29,6 +30,12 @@ struct TokenCommandEntry {
 // login. The last permanent administrator stays: Status::conflict. From cluster version 7 on, a
 // revoked token can't be created again: Status::forbidden. A certificate that another token has
 // is Status::conflict.
+//
+// Only a node that has verified an identity creates its token, so that needs no sender.
+//
+// An administrator can update a token of Kind::token, unless a node has it in a file:
+// Status::already_exists. A failed condition is Status::idempotency_mismatch. After an update or a
+// revocation, the output's value is the token's message.
 Output run_token_command(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
                          SharedTokens& tokens);
 

@@ -7,32 +7,48 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/text.h"
+#include "fsm/values/name_hash.h"
 
 namespace cairn::fsm {
 
 namespace {
 
-bool is_valid_grant(const Grant& grant) {
-    return grant.access >= Access::read && grant.access <= Access::backup_all_stores &&
-           (takes_prefix(grant.access) || grant.prefix.empty()) &&
-           (grant.access == Access::write || grant.max_bytes == 0) &&
-           is_storable_prefix(grant.prefix);
-}
-
 bool is_user_record(const Token& token) {
     return token.kind == Token::Kind::user || token.kind == Token::Kind::password;
 }
 
-bool is_login_or_session(const Token& token) {
-    return token.kind == Token::Kind::login || token.kind == Token::Kind::session;
+// Whether it may be ended to make room for another.
+bool is_sign_in(const Token& token) {
+    return token.kind == Token::Kind::login || token.kind == Token::Kind::session ||
+           token.kind == Token::Kind::identity;
+}
+
+// The tokens that token_children_max limits together have the same one. 0: none.
+TokenId family_of(const Token& token) {
+    return token.kind == Token::Kind::identity ? siphash({0, 0}, token.name) | 1U : token.parent;
+}
+
+std::string claim_key(std::string_view issuer, const Claim& claim) {
+    return std::string(issuer) + '\0' + claim.first + '\0' + claim.second;
 }
 
 // Whether the token guarantees that an administrator can always sign in. Sessions and sign-ins
 // don't, because they expire. Users other than root can lose their rights.
 bool keeps_the_way_in(const Token& token) {
-    return token.kind == Token::Kind::user
-               ? token.user->name == root_name
-               : token.kind == Token::Kind::token && token.is_permanent_admin();
+    return token.kind == Token::Kind::user ? token.user->name == root_name
+                                           : token.kind == Token::Kind::token &&
+                                                 !token.is_bound() && token.is_permanent_admin();
+}
+
+// Calls `use` with the id of each pair of the set that has this key.
+template <class Key>
+void for_each_with(const SharedSet<std::pair<Key, TokenId>>& set, const Key& key, const auto& use) {
+    const auto* item = set.lower_bound(std::pair(key, TokenId{0}));
+    while (item != nullptr && item->first == key) {
+        const TokenId id = item->second;
+        use(id);
+        item = id == UINT64_MAX ? nullptr : set.lower_bound(std::pair(key, id + 1));
+    }
 }
 
 // User records count as 0 here, because UserTable::memory_bytes() includes them.
@@ -43,6 +59,8 @@ std::size_t memory_of(const Token& token) {
     }
     return sizeof token + index_bytes + token.name.size() + 2 * token.certificate.size() +
            sizeof(Grant) * token.grants.size() + prefix_bytes(token.grants) +
+           2 * claim_bytes(token.claims) +
+           index_bytes / 2 * (token.claims.size() + token.matches.size()) +
            (token.parent == 0 ? token.rights->memory_bytes() : 0);
 }
 
@@ -143,6 +161,59 @@ TokenId TokenTable::owner_of(TokenId id) const {
     return token == nullptr ? 0 : token->id;
 }
 
+TokenId TokenTable::account_of(TokenId sender) const {
+    const TokenId owner = owner_of(sender);
+    return owner != 0 || trusts(sender) ? owner : sender;
+}
+
+std::vector<TokenId> TokenTable::matches_of(std::string_view issuer, const Claims& claims) const {
+    std::vector<TokenId> ids;
+    for (const Claim& claim : claims) {
+        for_each_with(by_first_claim_, claim_key(issuer, claim), [&](TokenId id) {
+            const Token& token = *find(id);
+            if (token.issuer == issuer && std::ranges::all_of(token.claims, [&](const Claim& each) {
+                    return claims.contains(each);
+                })) {
+                ids.push_back(id);
+            }
+        });
+    }
+    std::ranges::sort(ids);
+    return ids;
+}
+
+std::shared_ptr<const Token> TokenTable::identity_of(TokenId id, std::string_view name,
+                                                     std::span<const TokenId> matches) const {
+    const auto token = std::make_shared<Token>(Token{.id = id,
+                                                     .kind = Token::Kind::identity,
+                                                     .name = std::string(name),
+                                                     .matches = {matches.begin(), matches.end()}});
+    derive(*token);
+    return token->matches.empty() ? nullptr : token;
+}
+
+void TokenTable::derive(Token& identity) const {
+    const auto bound = std::make_shared<Token::Bound>();
+    std::erase_if(identity.matches, [&](TokenId id) {
+        const Entry* const found = tokens_.lower_bound(id);
+        const bool applies = found != nullptr && found->first == id && found->second->is_bound();
+        if (applies) {
+            bound->push_back(found->second);
+        }
+        return !applies;
+    });
+    std::ranges::sort(*bound, {},
+                      [](const auto& each) { return std::pair(each->index, each->id); });
+    identity.grants.clear();
+    for (const std::shared_ptr<const Token>& each : *bound) {
+        identity.issuer = each->issuer;
+        std::ranges::copy(each->grants, std::back_inserter(identity.grants));
+    }
+    identity.rights = bound->size() == 1 ? bound->front()->rights
+                                         : std::make_shared<const Rights>(identity.grants);
+    identity.bound = bound;
+}
+
 std::vector<const Token*> TokenTable::tokens() const {
     std::vector<const Token*> all;
     all.reserve(size());
@@ -160,12 +231,24 @@ void TokenTable::insert(Token token) {
         const Token& parent = *find(token.parent);
         token.rights = parent.rights;
         token.user = parent.user;
-        children_.insert({token.parent, token.index, id});
+        token.bound = parent.bound;
+        token.grants = parent.grants;
+    } else if (token.kind == Token::Kind::identity) {
+        derive(token);
     } else {
         token.rights =
             token.user ? token.user->rights : std::make_shared<const Rights>(token.grants);
     }
-    if (is_login_or_session(token)) {
+    if (family_of(token) != 0) {
+        children_.insert({family_of(token), token.index, id});
+    }
+    if (token.is_bound()) {
+        by_first_claim_.insert({claim_key(token.issuer, *token.claims.begin()), id});
+    }
+    for (const TokenId match : token.matches) {
+        identities_.insert({match, id});
+    }
+    if (is_sign_in(token)) {
         children_by_age_.insert({token.index, id});
     }
     user_records_ += is_user_record(token) ? 1 : 0;
@@ -182,10 +265,16 @@ void TokenTable::insert(Token token) {
 
 void TokenTable::erase(TokenId id) {
     const Token& token = *find(id);
-    if (token.parent != 0) {
-        children_.erase(Child(token.parent, token.index, id));
+    if (family_of(token) != 0) {
+        children_.erase(Child(family_of(token), token.index, id));
     }
-    if (is_login_or_session(token)) {
+    if (token.is_bound()) {
+        by_first_claim_.erase(std::pair(claim_key(token.issuer, *token.claims.begin()), id));
+    }
+    for (const TokenId match : token.matches) {
+        identities_.erase(std::pair(match, id));
+    }
+    if (is_sign_in(token)) {
         children_by_age_.erase(std::pair(token.index, id));
     }
     user_records_ -= is_user_record(token) ? 1 : 0;
@@ -213,9 +302,9 @@ std::vector<TokenId> TokenTable::children_of(TokenId parent) const {
 }
 
 void TokenTable::add(Token token) {
-    if (is_login_or_session(token)) {
-        std::vector<TokenId> siblings = children_of(token.parent);
-        std::erase_if(siblings, [this](TokenId id) { return !is_login_or_session(*find(id)); });
+    if (is_sign_in(token)) {
+        std::vector<TokenId> siblings = children_of(family_of(token));
+        std::erase_if(siblings, [this](TokenId id) { return !is_sign_in(*find(id)); });
         if (siblings.size() >= token_children_max) {
             remove(siblings.front());
         }
@@ -232,6 +321,38 @@ void TokenTable::remove(TokenId id) {
         ending.pop_back();
         erase(last);
         std::ranges::copy(children_of(last), std::back_inserter(ending));
+    }
+    follow_bound(id);
+}
+
+void TokenTable::update(Token token) {
+    const TokenId id = token.id;
+    replace(std::move(token));
+    follow_bound(id);
+}
+
+void TokenTable::replace(Token token) {
+    const TokenId id = token.id;
+    const std::int64_t deadline_ns = token.deadline_ns;
+    erase(id);
+    insert(std::move(token));
+    for (const TokenId child_id : children_of(id)) {  // at most three levels deep
+        Token child = *find(child_id);
+        child.deadline_ns =
+            deadline_ns == 0 ? child.deadline_ns : std::min(child.deadline_ns, deadline_ns);
+        replace(std::move(child));
+    }
+}
+
+void TokenTable::follow_bound(TokenId id) {
+    std::vector<TokenId> affected;
+    for_each_with(identities_, id, [&](TokenId identity) { affected.push_back(identity); });
+    for (const TokenId identity : affected) {
+        if (find(id) == nullptr && find(identity)->matches.size() == 1) {
+            remove(identity);
+        } else {
+            replace(*find(identity));
+        }
     }
 }
 
@@ -287,7 +408,7 @@ void TokenTable::make_room(std::size_t count) {
 
 void TokenTable::expire(std::int64_t time_ns) {
     while (deadlines_.size() > 0 && next_deadline_ns() <= time_ns) {
-        erase(deadlines_.first()->second);
+        remove(deadlines_.first()->second);
     }
 }
 
@@ -298,12 +419,12 @@ bool TokenTable::can_spare(TokenId id) const {
 }
 
 bool TokenTable::has_valid_parent(const Token& token) const {
-    if (token.kind == Token::Kind::token) {
+    if (token.parent == 0) {
         return true;
     }
     const Token* const parent = find(token.parent);
-    return parent != nullptr && parent->grants == token.grants && parent->name == token.name &&
-           parent->index <= token.index &&
+    return parent != nullptr && (parent->bound || parent->grants == token.grants) &&
+           parent->name == token.name && parent->index <= token.index &&
            (parent->deadline_ns == 0 || token.deadline_ns <= parent->deadline_ns) &&
            can_be_parent(parent->kind, token.kind) &&
            (token.kind != Token::Kind::password ||
@@ -352,7 +473,8 @@ std::optional<TokenTable> TokenTable::decode(std::string_view bytes) {
     table.set_users(std::move(*users));
     using Kind = Token::Kind;
     // Parents come first. A token of another kind is left out, and so fails the comparison below.
-    for (const Kind wanted : {Kind::token, Kind::password, Kind::login, Kind::session}) {
+    for (const Kind wanted :
+         {Kind::token, Kind::identity, Kind::password, Kind::login, Kind::session}) {
         for (const server::v1::Token& token : message.tokens()) {
             if (token.kind() != static_cast<std::uint32_t>(wanted)) {
                 continue;
@@ -368,95 +490,6 @@ std::optional<TokenTable> TokenTable::decode(std::string_view bytes) {
     }
     const bool is_complete = !table.requires_credentials() || table.can_spare(0);
     return is_complete && table.encode() == bytes ? std::optional(std::move(table)) : std::nullopt;
-}
-
-bool can_be_parent(Token::Kind parent, Token::Kind child) {
-    using Kind = Token::Kind;
-    return child == Kind::password ? parent == Kind::user
-           : child == Kind::session
-               ? parent == Kind::login
-               : child == Kind::login && parent != Kind::login && parent != Kind::session;
-}
-
-bool is_valid_token(const Token& token) {
-    const bool is_child = token.kind != Token::Kind::token;
-    const bool is_password = token.kind == Token::Kind::password;
-    return token.hash.size() == token_hash_bytes && token.id == token_id_of(token.hash) &&
-           (token.kind <= Token::Kind::session || is_password) && is_child == (token.parent != 0) &&
-           !token.name.empty() && token.name.size() <= token_name_bytes_max &&
-           valid_name(token.name) && (is_child || !token.grants.empty()) &&
-           token.grants.size() <= token_grants_max &&
-           prefix_bytes(token.grants) <= token_prefix_bytes_max &&
-           (is_password ? token.deadline_ns == 0 && is_bcrypt_salt(token.salt)
-                        : token.deadline_ns >= (is_child ? 1 : 0) && token.salt.empty()) &&
-           token.certificate.size() <= (is_child ? 0 : token_certificate_bytes_max) &&
-           is_valid_utf8(token.certificate) && std::ranges::all_of(token.grants, is_valid_grant);
-}
-
-Version version_of_grants(const Token& token) {
-    Version version = token.certificate.empty() ? 0 : etcd_version;
-    for (const Grant& grant : token.grants) {
-        version = std::max({version, grant.max_bytes != 0 ? limits_version : 0,
-                            grant.access == Access::backup ? backup_access_version : 0,
-                            grant.access == Access::backup_all_stores ? cluster_backup_version : 0,
-                            version_of_prefix(grant.prefix)});
-    }
-    return version;
-}
-
-std::size_t prefix_bytes(const std::vector<Grant>& grants) {
-    std::size_t bytes = 0;
-    for (const Grant& grant : grants) {
-        bytes += grant.prefix.size();
-    }
-    return bytes;
-}
-
-TokenId token_id_of(std::string_view hash) {
-    TokenId id = 0;
-    for (std::size_t i = 0; i < std::min(hash.size(), sizeof id); ++i) {
-        id = id << 8 | static_cast<unsigned char>(hash[i]);
-    }
-    return id == 0 ? 1 : id;
-}
-
-void encode_token(const Token& token, server::v1::Token& message) {
-    message.set_id(token.id);
-    message.set_kind(static_cast<std::uint32_t>(token.kind));
-    message.set_parent(token.parent);
-    message.set_hash(token.hash);
-    message.set_name(token.name);
-    for (const Grant& grant : token.grants) {
-        server::v1::Grant& added = *message.add_grants();
-        added.set_prefix(grant.prefix);
-        added.set_access(static_cast<std::uint32_t>(grant.access));
-        added.set_max_bytes(grant.max_bytes);
-    }
-    message.set_deadline_ns(token.deadline_ns);
-    message.set_index(token.index);
-    message.set_is_from_file(token.is_from_file);
-    message.set_certificate(token.certificate);
-    message.set_salt(token.salt);
-}
-
-Token decode_token(const server::v1::Token& message) {
-    constexpr std::uint32_t invalid = 255;
-    Token token{.id = message.id(),
-                .kind = static_cast<Token::Kind>(std::min(message.kind(), invalid)),
-                .parent = message.parent(),
-                .hash = message.hash(),
-                .name = message.name(),
-                .deadline_ns = message.deadline_ns(),
-                .index = message.index(),
-                .is_from_file = message.is_from_file(),
-                .certificate = message.certificate(),
-                .salt = message.salt()};
-    for (const server::v1::Grant& grant : message.grants()) {
-        token.grants.push_back({grant.prefix(),
-                                static_cast<Access>(std::min(grant.access(), invalid)),
-                                grant.max_bytes()});
-    }
-    return token;
 }
 
 }  // namespace cairn::fsm

@@ -15,18 +15,21 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
 
+#include "fsm/access/claims.h"
 #include "fsm/access/rights.h"
 #include "fsm/access/users.h"
 #include "fsm/shared_set.h"
 #include "fsm/types.h"
 
 namespace cairn::server::v1 {
+class Grant;
 class Token;
 class TokenTable;
 }  // namespace cairn::server::v1
@@ -43,6 +46,9 @@ constexpr std::size_t tokens_max = 10'000;            // without users and their
 constexpr std::size_t token_table_bytes_max = std::size_t{32} << 20;
 // Sessions and sign-ins of one token; the oldest end when there are more.
 constexpr std::size_t token_children_max = 32;
+constexpr std::size_t token_claims_max = 8;
+constexpr std::size_t token_claim_bytes_max = 1024;  // of all its claims together
+constexpr std::size_t identity_matches_max = 256;
 
 // Remembered of each kind, see TokenTable::is_revoked().
 constexpr std::size_t revoked_tokens_max = 10'000;
@@ -54,25 +60,39 @@ struct Token {
         session = 2,   // works like the token that signed in, for a short time
         user = 3,      // stands for an enabled user; it has no secret, and isn't stored
         password = 4,  // what the password of its parent, a user, is exchanged for
+        // An outside identity. The table has those of people who have signed in; that of a JWT
+        // comes from TokenTable::identity_of().
+        identity = 5,
     };
+    // The tokens that are bound to an identity's claims, oldest first.
+    using Bound = std::vector<std::shared_ptr<const Token>>;
 
     TokenId id = 0;
     Kind kind = Kind::token;
-    TokenId parent = 0;  // it ends with this token; 0 for Kind::token and Kind::user
+    TokenId parent = 0;  // it ends with this token; 0 for Kind::token, user and identity
     std::string hash;
-    std::string name;              // for people
-    std::vector<Grant> grants;     // empty if it belongs to a user
+    std::string name;  // for people
+    // Empty if it belongs to a user. With `bound`, the table derives them.
+    std::vector<Grant> grants;
     std::int64_t deadline_ns = 0;  // log time; 0: permanent
     Index index = 0;               // log index of the command that created it
     bool is_from_file = false;     // a node has it in --admin-token-file; since cluster version 7
     // Client certificates with this common name have its rights. Empty: none. Since version 10.
     std::string certificate = {};
     std::string salt = {};  // Kind::password: bcrypt makes the secret of this and the password
+    // The rest is since cluster version 26. A Kind::token with an issuer has no secret, and applies
+    // to each identity of that issuer that has all of its claims.
+    std::string issuer = {};
+    Claims claims = {};
+    std::vector<TokenId> matches = {};  // Kind::identity: the ids of `bound`, sorted
+    std::uint64_t revision = 0;         // the number of its updates
 
-    // The table derives these two. A token shares them with its parent.
+    // The table derives these three. A token shares them with its parent.
     SharedRights rights = nullptr;
-    std::shared_ptr<const User> user = nullptr;  // null unless it is a user or belongs to one
+    std::shared_ptr<const User> user = nullptr;    // null unless it is a user or belongs to one
+    std::shared_ptr<const Bound> bound = nullptr;  // likewise for an identity
 
+    bool is_bound() const { return kind == Kind::token && !issuer.empty(); }
     // These two are only for the tokens of a table. A login may do nothing.
     bool allows(const NameUse& use) const { return kind != Kind::login && rights->allows(use); }
     bool allows(Access access) const { return allows(NameUse::of_prefix(access, {})); }
@@ -106,6 +126,13 @@ class TokenTable {
     bool is_id_taken(TokenId id) const { return find(id) != nullptr || users_.has_id(id); }
     // The token or user that `id` is, or has signed in with; 0: none.
     TokenId owner_of(TokenId id) const;
+    // The same for idempotency keys and limits, where an identity with a JWT owns what it sends.
+    TokenId account_of(TokenId sender) const;
+    // The ids of the tokens that apply to an identity, sorted. Its cost depends on the claims.
+    std::vector<TokenId> matches_of(std::string_view issuer, const Claims& claims) const;
+    // A token with the rights of those of `matches` that are still bound; null if none is.
+    std::shared_ptr<const Token> identity_of(TokenId id, std::string_view name,
+                                             std::span<const TokenId> matches) const;
     // In the order of their ids. O(n).
     std::vector<const Token*> tokens() const;
     std::size_t size() const { return tokens_.size(); }
@@ -146,6 +173,9 @@ class TokenTable {
     // Changes, on a copy that isn't published yet, while the original is alive. `token` is valid
     // (is_valid_token) and new. If its parent has too many children, the oldest ends.
     void add(Token token);
+    // Replaces the token with this id, which is a Kind::token. Its sessions and the identities that
+    // it applies to get the new rights.
+    void update(Token token);
     // Also removes what ends with it.
     void remove(TokenId id);
     // `id` isn't in the table and isn't revoked yet.
@@ -184,6 +214,12 @@ class TokenTable {
     void insert(Token token);
     // Replaces a token and its descendants by copies with the rights of `user`.
     void update_user(TokenId id, const std::shared_ptr<const User>& user);
+    // Replaces a token, and its descendants by copies with its grants and within its deadline.
+    void replace(Token token);
+    // Sets the matches, `bound`, grants and rights of an identity from the tokens that remain.
+    void derive(Token& identity) const;
+    // Updates the identities that this token applies to, and ends those that have no other.
+    void follow_bound(TokenId id);
     // Only this one, which is in the table.
     void erase(TokenId id);
     // Oldest first.
@@ -193,7 +229,9 @@ class TokenTable {
 
     SharedSet<Entry, IdOf> tokens_;
     SharedSet<std::pair<std::string, TokenId>> by_certificate_;
-    SharedSet<Child> children_;
+    SharedSet<std::pair<std::string, TokenId>> by_first_claim_;  // of bound tokens
+    SharedSet<std::pair<TokenId, TokenId>> identities_;          // by each of their matches
+    SharedSet<Child> children_;  // also the identities, by a hash of their name
     SharedSet<std::pair<Index, TokenId>> children_by_age_;
     SharedSet<std::pair<std::int64_t, TokenId>> deadlines_;
     UserTable users_;
@@ -223,6 +261,9 @@ std::size_t prefix_bytes(const std::vector<Grant>& grants);
 // The id of a token with this hash.
 TokenId token_id_of(std::string_view hash);
 
+Grant decode_token_grant(const server::v1::Grant& message);
+void encode_token_grant(const Grant& grant, server::v1::Grant& message);
+// It leaves out what the table derives.
 void encode_token(const Token& token, server::v1::Token& message);
 Token decode_token(const server::v1::Token& message);
 

@@ -29,6 +29,7 @@ std::string Redo::side_effects_of(const StateMachine& machine, std::string_view 
 Version Redo::version_of(const server::v1::Command& command) {
     Version version = std::max({fsm::version_of(command.store()), command.version().version(),
                                 command.has_freeze() ? freeze_version : 0,
+                                command.tokens().has_update() ? token_updates_version : 0,
                                 command.has_users() ? users_version : 0,
                                 command.freeze().has_set_suspension() ? suspension_version : 0});
     for (const server::v1::Token& token : command.tokens().create()) {

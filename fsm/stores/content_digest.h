@@ -35,6 +35,10 @@ class ContentDigest {
                 digest_.add(token->hash);
                 digest_.add(token->certificate);
             }
+            // The hash doesn't tell the rights of a token that was updated.
+            if (token->deadline_ns == 0 && token->revision != 0) {
+                digest_.add(std::to_string(token->revision));
+            }
         }
         if (const UserTable& users = machine.tokens()->users(); !users.empty()) {
             server::v1::UserTable message;

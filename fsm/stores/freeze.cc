@@ -62,7 +62,7 @@ Freeze Freeze::decode(const server::v1::SnapshotFields& fields) {
 std::uint64_t digest_of_tokens(const TokenTable& tokens) {
     std::uint64_t sum = tokens.users().revision();
     for (const Token* const token : tokens.tokens()) {
-        sum += token->kind == Token::Kind::token ? token->id : 0;
+        sum += token->kind == Token::Kind::token ? token->id + token->revision : 0;
     }
     return sum;
 }

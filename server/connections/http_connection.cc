@@ -52,7 +52,7 @@ void HttpConnection::identify(std::optional<std::string_view> credentials) {
             request.headers, [](const auto& header) { return is_proxy_header(header.first); }));
     }
     context_.caller.choose_store(store_of(request));
-    context_.caller.identify(credentials, gateway_->service->view().tokens);
+    gateway_->service->identify(context_.caller, credentials);
 }
 
 bool HttpConnection::charge_response(std::size_t bytes) {

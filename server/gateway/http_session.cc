@@ -151,6 +151,13 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     const HttpRequest& http = reader_.head().request;
     identify(credentials_of(http, is_ofrep(http) && !socket_.common_name().empty()));
     ApiRequest request(http, gateway_->options.api, service, context_, socket_.is_secure());
+    // This comes before the body, which only an admitted caller may send whole.
+    if (context_.caller.needs_verification() && needs_confirmation(request)) {
+        co_await service.verify_jwt(context_);
+        if (is_closed()) {
+            co_return std::nullopt;
+        }
+    }
     const std::optional<Problem> surplus = take_slot(context_, purpose_of(request));
     bool is_whole = !surplus && may_send_body(request);
     if (is_whole && !reader_.take_arrived_body()) {

@@ -108,6 +108,9 @@ std::string audit_text(const AuditLine& line) {
         line.is_bounded ? bounded_audit_line_bytes_max - comment_bytes_max - last_fields_bytes_max
                         : SIZE_MAX,
         text);
+    if (!line.target.empty() && !line.is_bounded) {
+        text += fmt::format(",\"target\":{}", line.target);
+    }
     if (!line.branch.empty()) {
         append_audit_member("branch", line.branch, text);
     }

@@ -49,6 +49,7 @@ struct AuditLine {
     std::uint64_t omitted = 0;  // the line only counts this many lines of strangers
     std::size_t name_bytes_max = fsm::any_name_bytes_max;  // longer names are cut
     std::string_view store = {};                           // empty: the default one
+    std::string_view target = {};                          // JSON; a bounded line leaves it out
     bool is_bounded = false;  // the line is cut to bounded_audit_line_bytes_max
 };
 

@@ -71,6 +71,7 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
                    .index = served && claim.is_change ? served->index : 0,
                    .status = status};
     line.store = context.caller.store_name();
+    line.target = claim.target;
     line.is_bounded = has_no_effect || has_only_read_operations(claim);
     if (is_stranger) {
         line.operations = {};

@@ -85,6 +85,7 @@ struct Context {
 struct Terms {
     const Caller& caller;
     std::size_t max_value_bytes = 0;
+    const Issuers* issuers = nullptr;  // null: the node has none
 };
 
 struct Claim {
@@ -110,6 +111,7 @@ struct Claim {
     std::string_view comment = {};
     bool is_continuation = false;            // of a call that has its line
     std::optional<fsm::StoreId> store = {};  // none: the caller's
+    std::string target = {};  // the JSON of the token that it changes, for the audit log
 };
 
 inline fsm::NameUse use_of(fsm::Access access, std::string_view name, bool is_prefix) {
@@ -133,7 +135,7 @@ std::size_t bytes_of(const Call& /*call*/) {
     return 0;
 }
 
-// Whether query_of() leaves out what the caller may not read, so that a user's rights must be
+// Whether query_of() leaves out what the caller may not read, so that its rights must be
 // current.
 template <class Call>
 bool needs_current_rights(const Call& /*call*/) {

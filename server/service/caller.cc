@@ -9,8 +9,10 @@
 #include <openssl/crypto.h>
 #include <spdlog/spdlog.h>
 
+#include "server/base/clock.h"
 #include "server/base/printable.h"
 #include "server/base/token_text.h"
+#include "server/service/identities.h"
 
 namespace cairn::server {
 
@@ -54,12 +56,31 @@ void log_first_use(const std::string& common_name, const std::string& origin) {
 
 }  // namespace
 
-void Caller::identify(std::optional<std::string_view> credentials, const TokenView& tokens) {
-    if (credentials != credentials_ || tokens.version() != version_ || has_wrong_store()) {
+void Caller::identify(std::optional<std::string_view> credentials, const TokenView& tokens,
+                      const Issuers* issuers) {
+    if (credentials != credentials_ || (is_jwt_ && !has_valid_jwt())) {
         credentials_ = credentials;
-        has_store_ = false;
+        issuers_ = issuers;
+        is_jwt_ = issuers != nullptr && credentials && is_jwt_text(*credentials);
+        jwt_ = nullptr;
+        jwt_problem_ = nullptr;
+    } else if (tokens.version() == version_ && !has_wrong_store()) {
+        return;
+    }
+    has_store_ = false;
+    look_up(tokens, false);
+}
+
+void Caller::set_verdict(std::string_view jwt, const JwtVerdict& verdict, const TokenView& tokens) {
+    if (credentials_ == jwt) {
+        jwt_ = verdict.jwt;
+        jwt_problem_ = jwt_ ? nullptr : std::make_shared<const Problem>(problem_of(verdict));
         look_up(tokens, false);
     }
+}
+
+bool Caller::has_valid_jwt() const {
+    return jwt_ && jwt_->is_valid(system_clock().utc_ns());
 }
 
 void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
@@ -69,7 +90,7 @@ void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
     // A new token makes every stream refresh its caller, and searching all stores takes too long.
     const std::shared_ptr<const VisibleStore> home =
         has_same_credentials && home_ != nullptr ? access_->find(home_->name) : nullptr;
-    if (home && home->tokens == home_->tokens &&
+    if (home && home->tokens == home_->tokens && (!is_jwt_ || has_valid_jwt()) &&
         (credentials_ || access_->certificates == before->certificates) &&
         access_->cluster_tokens && access_->cluster_tokens->requires_credentials()) {
         home_ = home.get();
@@ -88,6 +109,7 @@ void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
 void Caller::authenticate() {
     token_ = nullptr;
     home_ = nullptr;
+    identity_ = nullptr;
     if (const fsm::SharedTokens& tokens = access_->cluster_tokens;
         !tokens || !tokens->requires_credentials()) {
         state_ = tokens ? State::anyone : State::unready;
@@ -99,6 +121,8 @@ void Caller::authenticate() {
     }
     if (!credentials_) {
         authenticate_by_certificate();
+    } else if (is_jwt_) {
+        authenticate_by_jwt();
     } else if (const fsm::Token* const sent = find(*credentials_);
                sent != nullptr && sent->kind != fsm::Token::Kind::login) {
         token_ = sent;
@@ -121,6 +145,27 @@ void Caller::authenticate_by_certificate() {
         if (token_ != nullptr && unlogged_origin_ && !unlogged_origin_->empty()) {
             log_first_use(certificate_, std::exchange(*unlogged_origin_, {}));
         }
+    }
+}
+
+void Caller::authenticate_by_jwt() {
+    if (jwt_ && !has_valid_jwt()) {
+        jwt_ = nullptr;
+        jwt_problem_ = std::make_shared<const Problem>(Problem{
+            Reason::invalid_token, "The JWT has expired, or its key is no longer trusted."});
+    }
+    if (!jwt_ && !jwt_problem_) {
+        jwt_ = issuers_->find_verified(unverified_jwt());
+    }
+    if (!jwt_) {
+        return;
+    }
+    Result<MatchedIdentity> matched = match_identity(*access_, chosen_, *jwt_);
+    jwt_problem_ = matched ? nullptr : std::make_shared<const Problem>(matched.error());
+    if (matched) {
+        identity_ = std::move(matched->token);
+        token_ = identity_.get();
+        home_ = matched->home;
     }
 }
 
@@ -168,12 +213,16 @@ const fsm::Token* Caller::find(std::string_view secret) const {
     const fsm::Token* const token = find_in_stores(*access_, [id](const fsm::TokenTable& table) {
                                         return table.find(id);
                                     }).first;
-    const bool is_same = token != nullptr && token->hash.size() == hash.size() &&
+    const bool is_same = token != nullptr && !token->is_bound() &&
+                         token->hash.size() == hash.size() &&
                          CRYPTO_memcmp(token->hash.data(), hash.data(), hash.size()) == 0;
     return is_same ? token : nullptr;
 }
 
 const VisibleStore& Caller::home_of(const fsm::Token& token) const {
+    if (&token == identity_.get()) {
+        return *home_;
+    }
     // Users of two stores can have the same id, if they came from one backup.
     const auto find_it = [&token](const fsm::TokenTable& table) {
         return table.find(token.id) == &token ? &token : nullptr;
@@ -190,6 +239,9 @@ std::optional<Problem> Caller::refusal() const {
         case State::unknown:
             if (is_undecided()) {
                 return unknown_store_tokens();
+            }
+            if (jwt_problem_) {
+                return *jwt_problem_;
             }
             return credentials_
                        ? invalid_token()
@@ -220,6 +272,23 @@ const fsm::Token* Caller::owner() const {
         token = home_->tokens->find(token->parent);
     }
     return token;
+}
+
+fsm::TokenId Caller::authority() const {
+    if (!identity_) {
+        return id();
+    }
+    const auto strength = [](const auto& token) {
+        return std::pair(token->allows(fsm::Access::admin),
+                         token->allows(fsm::Access::backup_all_stores));
+    };
+    return (*std::ranges::max_element(*identity_->bound, {}, strength))->id;
+}
+
+std::string Caller::author() const {
+    return token_ == nullptr                ? ""
+           : is_visitor() && !token_->bound ? author_from(cluster_authors, token_->name)
+                                            : token_->name;
 }
 
 UserId Caller::user(std::uint64_t address_key) const {

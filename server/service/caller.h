@@ -1,7 +1,6 @@
 // Who sends a request, according to the tokens as this node knows them.
 //
-// For the gateway thread. The rights of a user can change at any refresh(). Those of other tokens
-// don't: once one is revoked or has expired, it is gone.
+// For the gateway thread. Its rights can change at any refresh().
 #pragma once
 
 #include <cstdint>
@@ -12,6 +11,7 @@
 #include <utility>
 
 #include "fsm/access/tokens.h"
+#include "server/identity/issuers.h"
 #include "server/service/problem.h"
 #include "server/store/backend.h"
 
@@ -31,8 +31,18 @@ class Caller {
     };
 
     // Takes the token that a request was sent with, which may be anything. Costs next to nothing if
-    // it is the same as the last one.
-    void identify(std::optional<std::string_view> credentials, const TokenView& tokens);
+    // it is the same as the last one. `issuers` may be null, and otherwise outlives the caller's
+    // use.
+    void identify(std::optional<std::string_view> credentials, const TokenView& tokens,
+                  const Issuers* issuers);
+    // Whether it has sent a JWT that Service::verify_jwt() has yet to check. Until then it is
+    // unknown.
+    bool needs_verification() const {
+        return state_ == State::unknown && is_jwt_ && !jwt_ && !jwt_problem_;
+    }
+    std::string unverified_jwt() const { return credentials_.value_or(""); }
+    // It has no effect if the caller has sent other credentials meanwhile.
+    void set_verdict(std::string_view jwt, const JwtVerdict& verdict, const TokenView& tokens);
     // The name of the store that the next identify() chooses, which may be anything.
     void choose_store(std::optional<std::string_view> name) {
         if (name != chosen_) {
@@ -63,7 +73,8 @@ class Caller {
     }
     // Looks its token up again if the tokens have changed. It never moves to another store.
     void refresh(const TokenView& tokens) {
-        if (tokens.version() != version_) {
+        // Another copy of this caller may have had its JWT verified.
+        if (tokens.version() != version_ || needs_verification()) {
             look_up(tokens, version_ != 0);
         }
     }
@@ -75,6 +86,9 @@ class Caller {
     }
     State state() const { return state_; }
     bool has_sent_token() const { return credentials_.has_value(); }
+    // False on a node without issuers.
+    bool has_sent_jwt() const { return is_jwt_; }
+    bool has_invalid_jwt() const { return state_ == State::unknown && is_jwt_ && !jwt_; }
     // Whether it has sent a token that came from a password, here or in etcd. If that isn't valid,
     // the client has to sign in again.
     bool has_sent_sign_in_token() const;
@@ -92,7 +106,8 @@ class Caller {
     bool may_be_in_unknown_store(std::string_view secret) const;
     // Its token is wrong, however far this node is behind.
     bool has_void_token() const {
-        return state_ == State::unknown && credentials_ && is_void(*credentials_);
+        return state_ == State::unknown && credentials_ &&
+               (is_jwt_ ? !jwt_ : is_void(*credentials_));
     }
     bool has_wrong_store() const { return state_ >= State::no_store; }
     bool is_cluster_administrator() const { return !is_tenant() && allows(fsm::Access::admin); }
@@ -106,7 +121,7 @@ class Caller {
 
     // For Request::administrator.
     std::optional<fsm::TokenId> administrator() const {
-        return is_visitor() ? std::optional(id()) : std::nullopt;
+        return is_visitor() ? std::optional(authority()) : std::nullopt;
     }
 
     fsm::StoreId store_id() const { return store_ ? store_->view->id : fsm::default_store_id; }
@@ -137,6 +152,14 @@ class Caller {
     // Null unless its token is valid.
     const fsm::Token* token() const { return token_; }
     fsm::TokenId id() const { return token_ == nullptr ? 0 : token_->id; }
+    // Null unless token() comes from a JWT, and so is in no table.
+    const std::shared_ptr<const fsm::Token>& identity() const { return identity_; }
+    const VerifiedJwt* jwt() const { return identity_ ? jwt_.get() : nullptr; }
+    // The token by which the node checks an administrator's rights again. For a JWT, that is the
+    // strongest one that applies to it.
+    fsm::TokenId authority() const;
+    // The name that its writes have in the history; empty without a token.
+    std::string author() const;
     // The token or user that has signed in for token(); otherwise token().
     const fsm::Token* owner() const;
     // For whom it takes the node's limited resources: owner(), or without tokens the client's
@@ -150,6 +173,8 @@ class Caller {
     void look_up(const TokenView& tokens, bool has_same_credentials);
     void authenticate();
     void authenticate_by_certificate();
+    void authenticate_by_jwt();
+    bool has_valid_jwt() const;
     void find_store();
     // It is malformed or revoked.
     bool is_void(std::string_view secret) const;
@@ -167,6 +192,11 @@ class Caller {
     std::string certificate_;                       // empty: none
     std::shared_ptr<std::string> unlogged_origin_;  // copies share it; null or empty: logged
     bool is_forwarded_ = false;
+    bool is_jwt_ = false;
+    const Issuers* issuers_ = nullptr;
+    std::shared_ptr<const VerifiedJwt> jwt_;  // null until it is verified, and once it is invalid
+    std::shared_ptr<const Problem> jwt_problem_;  // why the JWT gives no rights, if that is known
+    std::shared_ptr<const fsm::Token> identity_;  // owns token_, if that comes from the JWT
 };
 
 }  // namespace cairn::server

@@ -86,6 +86,7 @@ Service::Service(const Executor& executor, Backend& backend, const ServiceOption
       has_charges_(executor),
       worker_(executor),
       hasher_(executor),
+      verifier_(executor),
       sweep_timer_(executor) {}
 
 Task Service::sweep(std::shared_ptr<Service> self) {
@@ -97,6 +98,10 @@ Task Service::sweep(std::shared_ptr<Service> self) {
         if (now >= sweep_at) {
             sweep_at = now + std::chrono::milliseconds(service.options_.sweep_interval_ms);
             service.pool().set_freed_bytes(service.view_.freed_bytes);
+            // Streams and waits then find out that their JWT has expired, as after a revocation.
+            if (service.options_.issuers && service.options_.issuers->take_lapse()) {
+                service.view_.tokens.raise_version();
+            }
             for (auto& [store, hub] : service.hubs_) {
                 hub.tick(now);
             }
@@ -192,18 +197,33 @@ std::optional<Problem> Service::admit(Context& context, const Claim& claim) cons
 
 Awaitable<std::optional<Problem>> Service::readmit(Context& context, const Claim& claim) {
     const Caller& caller = context.caller;
-    std::optional<Problem> problem = co_await confirm_tokens(
-        context, caller.is_tenant() ? caller.store_id() : fsm::default_store_id);
-    co_return problem ? std::move(problem) : admit(context, claim);
+    // A token's rights rarely grow, so without a leader its refusal stands.
+    const bool is_user = caller.as_user() != nullptr;
+    std::optional<Problem> problem;
+    if (is_user || view_.leader.load() != 0) {
+        problem = co_await confirm_tokens(
+            context, caller.is_tenant() ? caller.store_id() : fsm::default_store_id);
+    }
+    co_return problem&& is_user ? std::move(problem) : admit(context, claim);
+}
+
+std::optional<Problem> Service::changed_rights_problem(const fsm::SharedRights& rights,
+                                                       const Caller& caller) {
+    if (caller.token() != nullptr && *caller.token()->rights == *rights) {
+        return std::nullopt;
+    }
+    return passing(Reason::not_ready, "Your rights have changed during the request; retry.");
 }
 
 void Service::complete_write(Write& write, const Context& context, const Claim& claim,
                              fsm::TokenId sender) const {
     if (sender != 0) {
         fsm::append_sender(sender, write.command);
-    } else if (const fsm::Token* const token = context.caller.token();
-               token != nullptr && !claim.store) {
-        fsm::append_administrator(token->name, write.command);
+        if (context.caller.identity()) {
+            fsm::append_identity(*context.caller.identity(), write.command);
+        }
+    } else if (!claim.store && context.caller.token() != nullptr) {
+        fsm::append_administrator(context.caller.author(), write.command);
     }
     write.request_id = context.request_id;
     write.trace_id = context.trace_id;
@@ -218,7 +238,8 @@ const SharedAccount& Service::open_account(Context& context) const {
     context.account = pool().account_of(context.user(), caller.store_id());
     if (caller.is_admitted()) {
         pool().set_store_count(view_.tokens.state()->stores.size());
-        context.account->is_only_user = caller.is_tenant() && caller.store().tokens->size() == 1;
+        context.account->is_only_user =
+            caller.is_tenant() && caller.store().tokens->size() == 1 && !caller.identity();
     }
     return context.account;
 }
@@ -380,6 +401,17 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
     if (is_stopped_) {
         co_return problem_of(Failure::draining, {}, view_.leader.load(), false);
     }
+    if (caller.needs_verification()) {
+        co_await verify_jwt(context);
+    }
+    // Nobody can guess a JWT, so a wrong one isn't throttled.
+    if (caller.has_invalid_jwt()) {
+        statistics_->wrong_tokens.add();
+    }
+    if (is_stopped_ || caller.has_invalid_jwt() ||
+        (caller.has_sent_jwt() && !caller.needs_confirmation())) {
+        co_return std::nullopt;
+    }
     const auto asked = std::make_shared<Asked<ConfirmTokens>>(
         ConfirmTokens{.of_all_stores = !caller.has_wrong_store()});
     NodeWait wait(executor_, context, asked);
@@ -495,6 +527,7 @@ void Service::stop() {
     has_charges_.notify();
     worker_.stop();
     hasher_.stop();
+    verifier_.stop();
     sweep_timer_.cancel();
 }
 

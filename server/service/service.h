@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <climits>
 #include <cstddef>
 #include <functional>
@@ -22,6 +23,7 @@
 #include "server/base/auto_unlink_hook.h"
 #include "server/base/coroutine.h"
 #include "server/base/worker.h"
+#include "server/identity/issuers.h"
 #include "server/observe/gateway_statistics.h"
 #include "server/service/auditor.h"
 #include "server/service/call.h"
@@ -53,6 +55,7 @@ struct ServiceOptions {
     int max_txn_ops = fsm::txn_ops_default;
     StreamLimits streams;
     std::shared_ptr<AuditLog> audit_log;  // null: none
+    std::shared_ptr<Issuers> issuers;     // null: none
     // Of all services that have copies of these options. Valid tokens always work, so that a broken
     // program can't lock out others behind the same proxy.
     std::shared_ptr<RateLimit> wrong_tokens = std::make_shared<RateLimit>(20, 1);
@@ -122,6 +125,15 @@ class Service : public std::enable_shared_from_this<Service> {
     // works under any load and can be polled.
     Awaitable<Result<ClientReport>> report_clients(Context& context);
 
+    void identify(Caller& caller, std::optional<std::string_view> credentials) const {
+        caller.identify(credentials, view_.tokens, options_.issuers.get());
+    }
+    // For a caller that needs_verification(). confirm() does it too.
+    Task verify_jwt(Context& context);
+    // Returns false if the deadline has passed first, the client is gone, or the node stops.
+    Awaitable<bool> wait_for_issuer(const Context& context, const std::atomic<bool>& is_done,
+                                    std::chrono::steady_clock::time_point deadline);
+
     // Sets and returns the account of the context's caller, who may have changed.
     const SharedAccount& open_account(Context& context) const;
     Pool& pool() const { return *options_.pool; }
@@ -186,13 +198,16 @@ class Service : public std::enable_shared_from_this<Service> {
     std::optional<Problem> authorize(Context& context, const Claim& claim) const;
     // Also checks that the call can be audited, and that the node is still there.
     std::optional<Problem> admit(Context& context, const Claim& claim) const;
-    // Whether a refusal may be outdated, because the user may have gained a right that this node
+    // Whether a refusal may be outdated, because the caller may have gained a right that this node
     // doesn't know yet.
     static bool may_be_outdated(const std::optional<Problem>& refusal, const Caller& caller) {
-        return refusal && refusal->code() == Code::forbidden && caller.as_user() != nullptr;
+        return refusal && refusal->code() == Code::forbidden && caller.token() != nullptr;
     }
-    // Confirms the rights of a user, and then does admit().
+    // Confirms the caller's rights, and then does admit().
     Awaitable<std::optional<Problem>> readmit(Context& context, const Claim& claim);
+    // For a result that was filtered by `rights`, which may be null.
+    static std::optional<Problem> changed_rights_problem(const fsm::SharedRights& rights,
+                                                         const Caller& caller);
     template <class Query>
     void complete(Query& query, const Context& context, const Claim& claim) const;
     void complete_write(Write& write, const Context& context, const Claim& claim,
@@ -246,7 +261,8 @@ class Service : public std::enable_shared_from_this<Service> {
     Event has_charges_;                       // that wait
     std::map<fsm::StoreId, StreamHub> hubs_;  // of the stores that have streams
     Worker worker_;
-    Worker hasher_;  // for new passwords, so that administrators never wait behind sign-ins
+    Worker hasher_;    // for new passwords, so that administrators never wait behind sign-ins
+    Worker verifier_;  // for JWTs, so that strangers can't delay large requests
     std::size_t waiting_hashes_ = 0;
     Timer sweep_timer_;
     AutoUnlinkList<NodeWait> waits_;
@@ -263,7 +279,10 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     if (needs_current_rights(call) && context.caller.as_user() != nullptr) {
         problem = co_await confirm_tokens(context, context.caller.store_id());
     }
-    const Terms terms{context.caller, options_.max_value_bytes};
+    const fsm::SharedRights filter = needs_current_rights(call) && context.caller.token() != nullptr
+                                         ? context.caller.token()->rights
+                                         : nullptr;
+    const Terms terms{context.caller, options_.max_value_bytes, options_.issuers.get()};
     const bool is_large = bytes_of(call) > Worker::small_request_bytes_max;
     Result<Query> query = is_large ? Result<Query>(Problem()) : query_of(call, terms);
     Claim claim = is_large ? Claim() : claim_of(call);
@@ -304,6 +323,10 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         if (!problem && !has_room_for_answer(context)) {
             problem = co_await make_room(context, claim, asked);
         }
+    }
+
+    if (filter && !problem) {
+        problem = changed_rights_problem(filter, context.caller);
     }
 
     ResultOf<Call> result = result_or_problem(call, asked, problem, context);
@@ -396,8 +419,13 @@ void Service::complete(Query& query, const Context& context, const Claim& claim)
             : context.caller.id();
     if constexpr (std::is_same_v<Query, Write>) {
         complete_write(query, context, claim, sender);
-    } else if constexpr (requires { query.sender; }) {
+    } else if constexpr (requires { query.identity; }) {
         query.sender = sender;
+        query.identity = sender != 0 ? context.caller.identity() : nullptr;
+    } else if constexpr (std::is_same_v<Query, GetOutcome>) {
+        query.sender = sender;
+    } else if constexpr (requires { query.sender; }) {
+        query.sender = sender != 0 ? context.caller.authority() : 0;
     } else if constexpr (requires { query.read; }) {
         if (query.read.consistency == Consistency::lease && !options_.lease_reads) {
             query.read.consistency = Consistency::linearizable;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/base/token_text.h"
+#include "server/service/identities.h"
 #include "server/service/user_calls.h"
 
 namespace cairn::server {
@@ -83,7 +84,7 @@ class PasswordSignIn {
 Awaitable<Result<std::string>> PasswordSignIn::run() {
     caller_.refresh(service_.view().tokens);
     signed_in_hash_ = caller_.token() != nullptr ? caller_.token()->hash : "";
-    caller_.identify(password_, service_.view().tokens);
+    service_.identify(caller_, password_);
     const std::chrono::milliseconds timeout(service_.timeout_ms(context_));
     const Clock::time_point give_up_at =
         wait_.needs_leader ? std::min(wait_.deadline, Clock::now() + timeout) : wait_.deadline;
@@ -163,7 +164,7 @@ bool has_enabled_users(const AccessState& access) {
 // so it comes last. In a cluster without users, it also throttles wrong attempts.
 Awaitable<std::optional<Result<std::string>>> PasswordSignIn::try_new_token() {
     const bool has_users = has_enabled_users(caller_.access());
-    if (has_users && !is_token_text(password_)) {
+    if (has_users && !is_token_text(password_) && !caller_.has_sent_jwt()) {
         co_return std::nullopt;
     }
     std::optional<Problem> problem = co_await service_.confirm(context_);
@@ -296,7 +297,7 @@ Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::
     Result<std::string> token = co_await steps.run();
     if (token) {
         // The response's header and the logs need the new identity.
-        context.caller.identify(*token, service.view().tokens);
+        service.identify(context.caller, *token);
     }
     const RequestEnd end = token ? RequestEnd() : end_of(token.error().reason);
     if (std::optional<Problem> unaudited =
@@ -304,6 +305,47 @@ Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::
         co_return std::move(*unaudited);
     }
     co_return token;
+}
+
+Awaitable<Result<NewToken>> sign_in(Service& service, Context& context, CodeRequest request,
+                                    SignInWait wait) {
+    context.receipt = {};
+    service.identify(context.caller, std::nullopt);
+    if (context.caller.state() == Caller::State::anyone) {
+        co_return Problem{Reason::wrong_state,
+                          "This cluster needs no credentials, so there is nothing to sign in to."};
+    }
+    if (!service.options().issuers) {
+        co_return invalid("This node has no issuers; start it with --issuers.");
+    }
+    const std::shared_ptr<const Redemption> redemption =
+        service.options().issuers->redeem(std::move(request));
+    const bool is_done =
+        co_await service.wait_for_issuer(context, redemption->is_done, wait.deadline);
+    if (!is_done) {
+        co_return passing(Reason::not_ready, "The issuer did not respond in time; sign in again.");
+    }
+    if (!redemption->verdict.jwt) {
+        co_return problem_of(redemption->verdict);
+    }
+    // The sign-in keeps the tokens that match now, so this node must know all of them.
+    const std::shared_ptr<const VisibleStore> chosen =
+        context.caller.access().find(context.caller.chosen_store().value_or(""));
+    std::optional<Problem> problem =
+        co_await service.confirm_tokens(context, fsm::default_store_id);
+    if (!problem && chosen) {
+        problem = co_await service.confirm_tokens(context, chosen->view->id);
+    }
+    if (problem) {
+        co_return std::move(*problem);
+    }
+    const Result<MatchedIdentity> matched = match_identity(
+        context.caller.access(), context.caller.chosen_store(), *redemption->verdict.jwt);
+    if (!matched) {
+        co_return matched.error();
+    }
+    CreateSignIn call{{.token = *matched->token}, matched->home->view->id};
+    co_return co_await service.call(context, std::move(call));
 }
 
 }  // namespace cairn::server

@@ -1,10 +1,11 @@
-// Exchanges a name and a password for a token. For the gateway thread.
+// Exchanges a name and a password, or an issuer's code, for a token. For the gateway thread.
 #pragma once
 
 #include <chrono>
 #include <string>
 
 #include "server/service/service.h"
+#include "server/service/token_calls.h"
 
 namespace cairn::server {
 
@@ -23,5 +24,10 @@ struct SignInWait {
 // Reason::invalid_password, and an open cluster has Refusal::auth_not_enabled.
 Awaitable<Result<std::string>> sign_in(Service& service, Context& context, std::string name,
                                        std::string password, SignInWait wait);
+
+// Redeems the code at its issuer, and creates a token for that identity in the store that
+// match_identity() finds. It clears the context's credentials.
+Awaitable<Result<NewToken>> sign_in(Service& service, Context& context, CodeRequest request,
+                                    SignInWait wait);
 
 }  // namespace cairn::server

@@ -1,13 +1,17 @@
 #include "server/service/token_calls.h"
 
 #include <algorithm>
+#include <iterator>
 #include <span>
 #include <utility>
+#include <vector>
 
 #include "fsm/command.h"
 #include "fsm/text.h"
 #include "server/base/printable.h"
 #include "server/base/token_text.h"
+#include "server/service/identities.h"
+#include "server/service/token_json.h"
 
 namespace cairn::server {
 namespace {
@@ -22,6 +26,9 @@ NewToken with_secret(fsm::Token token) {
 Write creation_of(std::span<const fsm::Token> tokens) {
     Write write;
     fsm::encode_create_tokens(tokens, write.command);
+    if (!tokens.front().issuer.empty()) {
+        write.needed_version = fsm::identities_version;
+    }
     return write;
 }
 
@@ -45,6 +52,50 @@ std::optional<Problem> token_fault(const fsm::Token& token) {
                        std::to_string(fsm::token_prefix_bytes_max) + " bytes together.");
     }
     return std::nullopt;
+}
+
+std::optional<Problem> binding_fault(const fsm::Token& token, const Terms& terms) {
+    if (token.claims.empty() || token.claims.size() > fsm::token_claims_max ||
+        fsm::claim_bytes(token.claims) > fsm::token_claim_bytes_max) {
+        return invalid("A token with an issuer needs 1 to " +
+                       std::to_string(fsm::token_claims_max) + " claims, of at most " +
+                       std::to_string(fsm::token_claim_bytes_max) + " bytes together.");
+    }
+    if (!token.certificate.empty()) {
+        return invalid("A token can't have both an issuer and a certificate.");
+    }
+    if (terms.issuers == nullptr) {
+        return invalid("This node has no issuers; start it with --issuers.");
+    }
+    if (std::optional<std::string> fault =
+            terms.issuers->binding_fault(token.issuer, token.claims)) {
+        return invalid(*fault);
+    }
+    const fsm::SharedTokens& table = terms.caller.store().tokens;
+    for (const fsm::Token* const other : table&& terms.caller.allows(fsm::Access::admin)
+                                             ? table->tokens()
+                                             : std::vector<const fsm::Token*>()) {
+        if (!other->bound && other->name.starts_with(token.issuer + ':')) {
+            return Problem{Reason::wrong_state, "The token or user " + in_quotes(other->name) +
+                                                    " looks like an identity of this issuer; "
+                                                    "replace it by one with another name first."};
+        }
+    }
+    return std::nullopt;
+}
+
+std::string audited_json(const fsm::Token& token) {
+    nlohmann::ordered_json json;
+    add_rights_json(token, json);
+    return json.dump();
+}
+
+fsm::Token token_in(const fsm::Output& output, fsm::TokenId id) {
+    v1::Token message;
+    const bool is_known =
+        output.value && message.ParseFromArray(output.value->bytes.data(),
+                                               static_cast<int>(output.value->bytes.size()));
+    return is_known ? fsm::decode_token(message) : fsm::Token{.id = id};
 }
 
 // What no single store can check. All of them share one CA.
@@ -86,7 +137,7 @@ Result<Value> unless_refused(const fsm::Output& output, Value result) {
         case fsm::Status::invalid:
             return Problem{Reason::wrong_state,
                            "The token was not created. The first token must be for an "
-                           "administrator and have no ttl, and there can be at most " +
+                           "administrator and have no ttl or issuer, and there can be at most " +
                                std::to_string(fsm::tokens_max) + "."};
         default:
             return problem_of(output, {});
@@ -102,7 +153,17 @@ Result<Write> query_of(CreateToken& call, const Terms& terms) {
     if (std::optional<Problem> fault = token_fault(call.wanted.token)) {
         return std::move(*fault);
     }
+    if (std::optional<Problem> fault = lookalike_problem(call.wanted.token.name, terms.issuers)) {
+        return std::move(*fault);
+    }
+    const bool is_bound = call.wanted.token.is_bound();
+    if (auto fault = is_bound ? binding_fault(call.wanted.token, terms) : std::nullopt) {
+        return std::move(*fault);
+    }
     call.wanted = with_secret(std::move(call.wanted.token));
+    if (is_bound) {
+        call.wanted.secret.clear();
+    }
     Write write = creation_of({&call.wanted.token, 1});
     // A user that has just become an administrator must not bind a name without the checks.
     write.spans_stores =
@@ -114,7 +175,8 @@ Claim claim_of(const CreateToken& call) {
     const fsm::TokenId id = call.wanted.token.id;
     return {.who = call.wanted.token.certificate.empty() ? Claim::Who::token : Claim::Who::cluster,
             .is_change = true,
-            .name = id == 0 ? "" : hexadecimal(id)};
+            .name = id == 0 ? "" : hexadecimal(id),
+            .target = id == 0 ? "" : audited_json(call.wanted.token)};
 }
 
 Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
@@ -140,8 +202,8 @@ Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
     return unless_refused(answer.output, call.wanted);
 }
 
-int success_status(const NewToken& /*created*/) {
-    return 201;
+int success_status(const NewToken& created) {
+    return created.token.kind == fsm::Token::Kind::identity ? 200 : 201;
 }
 
 Result<Write> query_of(RevokeToken& call, const Terms& /*terms*/) {
@@ -152,9 +214,78 @@ Claim claim_of(const RevokeToken& call) {
     return {.is_change = true, .name = hexadecimal(call.id)};
 }
 
-Result<fsm::TokenId> result_of(const RevokeToken& call, Write::Answer& answer,
-                               const Context& /*context*/) {
-    return unless_refused(answer.output, call.id);
+Result<fsm::Token> result_of(const RevokeToken& call, Write::Answer& answer,
+                             const Context& /*context*/) {
+    return unless_refused(answer.output, token_in(answer.output, call.id));
+}
+
+void amend_claim(const RevokeToken& /*call*/, const fsm::Token& revoked, Claim& claim) {
+    claim.target = revoked.name.empty() ? "" : audited_json(revoked);
+}
+
+Result<Write> query_of(UpdateToken& call, const Terms& terms) {
+    fsm::Token wanted{.name = "-"};
+    std::ranges::transform(call.update.grants(), std::back_inserter(wanted.grants),
+                           fsm::decode_token_grant);
+    if (!wanted.grants.empty()) {
+        for (const auto& problem : {refusal_by_stores(wanted, terms.caller), token_fault(wanted)}) {
+            if (problem) {
+                return *problem;
+            }
+        }
+    }
+    v1::Command command;
+    *command.mutable_tokens()->mutable_update() = call.update;
+    return Write{.command = command.SerializeAsString(),
+                 .needed_version = fsm::token_updates_version,
+                 .spans_stores = true};
+}
+
+Claim claim_of(const UpdateToken& call) {
+    return {
+        .who = Claim::Who::administrator, .is_change = true, .name = hexadecimal(call.update.id())};
+}
+
+Result<fsm::Token> result_of(const UpdateToken& call, Write::Answer& answer,
+                             const Context& /*context*/) {
+    switch (answer.output.status) {
+        case fsm::Status::already_exists:
+            return Problem{
+                Reason::wrong_state,
+                "A sign-in, or the token of a node's --admin-token-file, can only be revoked."};
+        case fsm::Status::idempotency_mismatch:
+            return Problem{Reason::condition_failed,
+                           "The token has been changed meanwhile; read it again."};
+        case fsm::Status::invalid:
+            return invalid(
+                "Only a token with a write grant can have \"max_bytes\", and its grants must be "
+                "valid.");
+        default:
+            return unless_refused(answer.output, token_in(answer.output, call.update.id()));
+    }
+}
+
+void amend_claim(const UpdateToken& /*call*/, const fsm::Token& updated, Claim& claim) {
+    claim.target = audited_json(updated);
+}
+
+Result<Write> query_of(CreateSignIn& call, const Terms& /*terms*/) {
+    call.wanted.token.deadline_ns = login_ttl_ns;
+    call.wanted = with_secret(std::move(call.wanted.token));
+    return creation_of({&call.wanted.token, 1});
+}
+
+Claim claim_of(const CreateSignIn& call) {
+    return {.who = Claim::Who::anybody,
+            .is_change = true,
+            .name = hexadecimal(call.wanted.token.id),
+            .store = call.store,
+            .target = audited_json(call.wanted.token)};
+}
+
+Result<NewToken> result_of(const CreateSignIn& call, Write::Answer& answer,
+                           const Context& /*context*/) {
+    return unless_refused(answer.output, call.wanted);
 }
 
 Result<ConfirmTokens> query_of(ListTokens& /*call*/, const Terms& /*terms*/) {
@@ -180,6 +311,10 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
         return Problem{Reason::wrong_state,
                        "This cluster has no tokens, so there is nothing to sign in to."};
     }
+    if (caller.identity()) {
+        return Problem{Reason::not_permitted,
+                       "A JWT can't begin a session; sign in at its issuer instead."};
+    }
     const fsm::Token* const parent = caller.state() == Caller::State::missing
                                          ? caller.find_login(call.login_secret)
                                          : caller.token();
@@ -194,7 +329,8 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
                        .name = parent->name,
                        .grants = parent->grants,
                        .deadline_ns = session_ttl_ns,
-                       .user = parent->user};
+                       .user = parent->user,
+                       .bound = parent->bound};
     const VisibleStore& home = caller.home_of(*parent);
     call.store = home.view->id;
     call.created.store = home.name;

@@ -1,23 +1,24 @@
 // The calls about access tokens and the dashboard's sessions; see call.h. The state machine decides
-// who may create and revoke tokens.
+// who may create, update and revoke tokens.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
 
+#include "cairn/server/v1/command.pb.h"
 #include "server/base/duration.h"
 #include "server/service/call.h"
 
 namespace cairn::server {
 
 struct NewToken {
-    std::string secret;
-    fsm::Token token;  // its deadline_ns is the time to live; 0: permanent
+    std::string secret;  // empty for a token that is bound to claims
+    fsm::Token token;    // its deadline_ns is the time to live; 0: permanent
 };
 
 struct CreateToken {
-    NewToken wanted;  // its name, grants, certificate and time to live; the service adds the rest
+    NewToken wanted;  // without its secret, hash and id
 };
 
 Result<Write> query_of(CreateToken& call, const Terms& terms);
@@ -31,8 +32,30 @@ struct RevokeToken {
 
 Result<Write> query_of(RevokeToken& call, const Terms& terms);
 Claim claim_of(const RevokeToken& call);
-Result<fsm::TokenId> result_of(const RevokeToken& call, Write::Answer& answer,
-                               const Context& context);
+// Returns the token as it was. From a leader of the last release, it has only its id.
+Result<fsm::Token> result_of(const RevokeToken& call, Write::Answer& answer,
+                             const Context& context);
+void amend_claim(const RevokeToken& call, const fsm::Token& revoked, Claim& claim);
+
+struct UpdateToken {
+    v1::TokenUpdate update;
+};
+
+Result<Write> query_of(UpdateToken& call, const Terms& terms);
+Claim claim_of(const UpdateToken& call);
+Result<fsm::Token> result_of(const UpdateToken& call, Write::Answer& answer,
+                             const Context& context);
+void amend_claim(const UpdateToken& call, const fsm::Token& updated, Claim& claim);
+
+// For a person whose identity the service has verified.
+struct CreateSignIn {
+    NewToken wanted;  // from match_identity(); the service adds the secret and the time to live
+    fsm::StoreId store = fsm::default_store_id;
+};
+
+Result<Write> query_of(CreateSignIn& call, const Terms& terms);
+Claim claim_of(const CreateSignIn& call);
+Result<NewToken> result_of(const CreateSignIn& call, Write::Answer& answer, const Context& context);
 
 // Its result also has the logins and sessions.
 struct ListTokens {};

@@ -6,6 +6,7 @@
 
 #include "fsm/text.h"
 #include "server/base/random_number.h"
+#include "server/service/identities.h"
 #include "server/service/passwords/bcrypt.h"
 
 namespace cairn::server {
@@ -58,6 +59,11 @@ Awaitable<std::optional<Problem>> prepare_change(Service& service, Context& cont
         std::optional<Problem> problem = co_await service.confirm_tokens(
             context, fsm::default_store_id, {.of_all_stores = true});
         co_return problem ? std::move(problem) : refusal_to_disable(caller, service.options());
+    }
+    if (auto problem = command.action() == v1::UserCommand::ADD_USER
+                           ? lookalike_problem(command.user(), service.options().issuers.get())
+                           : std::nullopt) {
+        co_return problem;
     }
     if (!password) {
         co_return std::nullopt;

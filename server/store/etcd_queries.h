@@ -27,6 +27,7 @@ struct GetLease {
     fsm::LeaseId id = 0;
     bool with_names = false;
     fsm::TokenId sender = 0;
+    std::shared_ptr<const fsm::Token> identity = {};  // the token of a sender with a JWT
 
     struct Answer {
         bool exists = false;
@@ -42,6 +43,7 @@ struct GetLease {
 struct ListLeases {
     std::string after;
     fsm::TokenId sender = 0;
+    std::shared_ptr<const fsm::Token> identity = {};
 
     // In the order of expiry.
     struct Lease {

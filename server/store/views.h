@@ -111,13 +111,15 @@ class TokenView {
         return state_;
     }
     fsm::SharedTokens get() const { return state()->cluster_tokens; }
+    // Makes everybody look their callers up again.
+    void raise_version() const { version_.fetch_add(1, std::memory_order_release); }
     // Another one after each set().
     std::uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
  private:
     mutable std::mutex mutex_;
     std::shared_ptr<const AccessState> state_;
-    std::atomic<std::uint64_t> version_{0};
+    mutable std::atomic<std::uint64_t> version_{0};
 };
 
 // The members' HTTP addresses, so that the dashboard of one node can use the others.

@@ -79,7 +79,12 @@ Json describe_put(const v1::TransactionOperation::Put& put, bool with_values) {
 }
 
 void describe_token_command(const v1::TokenCommand& command, Json& json) {
-    json["does"] = command.create_size() > 0 ? "create_tokens" : "revoke_token";
+    json["does"] = command.create_size() > 0 ? "create_tokens"
+                   : command.has_update()    ? "update_token"
+                                             : "revoke_token";
+    if (command.has_update()) {
+        json["id"] = hexadecimal(command.update().id());
+    }
     if (command.revoke() != 0) {
         json["id"] = hexadecimal(command.revoke());
     }
@@ -328,7 +333,7 @@ void describe_text(const std::string& key, std::string_view text, Json& json) {
 }
 
 void describe_token(const fsm::Token& token, Json& json) {
-    constexpr std::array kinds{"token", "login", "session", "user", "password"};
+    constexpr std::array kinds{"token", "login", "session", "user", "password", "identity"};
     constexpr std::array accesses{"none", "read", "write", "admin", "backup"};
     const auto name_of = [](const auto& names, auto number) {
         const auto place = static_cast<std::size_t>(number);
@@ -344,6 +349,14 @@ void describe_token(const fsm::Token& token, Json& json) {
     }
     if (!token.certificate.empty()) {
         describe_text("certificate", token.certificate, json);
+    }
+    if (!token.issuer.empty()) {
+        describe_text("issuer", token.issuer, json);
+    }
+    for (const auto& [name, value] : token.claims) {
+        Json& claim = json["claims"].emplace_back(Json::object());
+        describe_text("name", name, claim);
+        describe_text("value", value, claim);
     }
     Json grants = Json::array();
     for (const fsm::Grant& grant : token.grants) {

@@ -82,7 +82,8 @@ std::map<std::string, std::string> describe_access(const fsm::TokenTable& table)
     std::map<std::string, std::string> list;
     for (const fsm::Token* const token : table.tokens()) {
         if (token->kind == fsm::Token::Kind::token) {
-            list[fmt::format("token \"{}\" ({:016x})", token->name, token->id)];
+            list[fmt::format("token \"{}\" ({:016x})", token->name, token->id)] =
+                std::to_string(token->revision);
         } else if (token->kind == fsm::Token::Kind::user) {
             std::string& state = list["user \"" + token->user->name + '"'];
             state = fmt::format("{} {}", token->user->password_hash, token->rights->is_admin());

@@ -164,6 +164,11 @@ Status status_for(const Problem& problem, const Caller& caller) {
     if (problem.status() == 401 && lacks_credentials) {
         return {GrpcCode::invalid_argument, "etcdserver: user name is empty"};
     }
+    // With users, a JWT may be one of etcd's own, whose client needs etcd's text to sign in again.
+    if (problem.status() == 401 && caller.has_sent_jwt() &&
+        !(caller.access().cluster_tokens && caller.access().cluster_tokens->users().is_enabled())) {
+        return {GrpcCode::unauthenticated, "cairn: " + problem.detail};
+    }
     // After "invalid auth token", clients sign in and try again, which can't help a certificate.
     if (problem.status() == 401 && caller.state() == Caller::State::unknown &&
         !caller.has_sent_token()) {

@@ -59,7 +59,7 @@ void GrpcCall::begin() {
     }
     if (json_ && !origin_allowed(json_->request, {})) {  // see HttpConnection::identify()
         context_.caller.set_certificate({});
-        context_.caller.identify(token_in(head_.token), gateway_.service->view().tokens);
+        gateway_.service->identify(context_.caller, token_in(head_.token));
     }
     input_.charge.set_account(gateway_.service->open_account(context_));
     output_.charge.set_account(context_.account);

@@ -496,7 +496,7 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, std::optional<
     const Service& service = *gateway_->service;
     context_.caller.choose_store(head.store);
     context_.caller.set_forwarded(head.is_forwarded);
-    context_.caller.identify(token_in(head.token), service.view().tokens);
+    service.identify(context_.caller, token_in(head.token));
     context.caller = context_.caller;
     context.address = context_.address;
     context.address_key = context_.address_key;

@@ -5,10 +5,10 @@
 #include <nlohmann/json.hpp>
 
 #include "server/base/duration.h"
+#include "server/base/json_members.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/base/version.h"
-#include "server/gateway/formats/json_members.h"
 
 namespace cairn::server {
 namespace {

@@ -6,10 +6,10 @@
 
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
+#include "server/base/json_members.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
-#include "server/gateway/formats/json_members.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/store_calls.h"
 

@@ -11,17 +11,17 @@
 #include "server/base/byte_size.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
+#include "server/base/json_members.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/connections/http/credentials.h"
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
-#include "server/gateway/formats/grant_json.h"
-#include "server/gateway/formats/json_members.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/certificate_calls.h"
 #include "server/service/cluster_calls.h"
 #include "server/service/token_calls.h"
+#include "server/service/token_json.h"
 
 namespace cairn::server {
 namespace {
@@ -30,7 +30,8 @@ using Json = nlohmann::ordered_json;
 using fsm::Access;
 
 // Twice what a token with the most grants needs.
-constexpr std::size_t token_json_values_max = 2 * (5 + 4 * fsm::token_grants_max);
+constexpr std::size_t token_json_values_max =
+    2 * (7 + 4 * fsm::token_grants_max + fsm::token_claims_max);
 
 // Uses the cluster's time of day, as the list of tokens does, unless no leader was known.
 std::string new_token_expiry(const ApiRequest& request, std::int64_t ttl_ns) {
@@ -86,22 +87,97 @@ Result<void> take_grant(nlohmann::json& json, fsm::Token& token) {
     return {};
 }
 
+Result<void> take_binding(const nlohmann::json& issuer, const nlohmann::json& claims,
+                          fsm::Token& token) {
+    const auto is_scalar = [](const nlohmann::json& value) {
+        return value.is_string() || value.is_number_integer() || value.is_boolean();
+    };
+    if (!issuer.is_string() || issuer == "" || !claims.is_object() ||
+        !std::all_of(claims.begin(), claims.end(), is_scalar)) {
+        return invalid(
+            R"(A token for an outside identity needs both "issuer" and "claims", as in )"
+            R"("issuer":"company","claims":{"groups":"ops"}. Each claim has one value.)");
+    }
+    token.issuer = issuer.get<std::string>();
+    for (const auto& [name, value] : claims.items()) {
+        // A pointer to a claim at the top is its name; see fsm::Claim.
+        const bool is_at_top =
+            name.starts_with('/') && name.find_first_of("/~", 1) == std::string::npos;
+        token.claims.emplace(name.substr(is_at_top ? 1 : 0),
+                             value.is_string() ? value.get<std::string>() : value.dump());
+    }
+    return {};
+}
+
+Result<fsm::TokenId> parse_token_id(const ApiRequest& request) {
+    const fsm::TokenId id = hexadecimal_id_of(request.name);
+    return hexadecimal(id) == request.name
+               ? Result<fsm::TokenId>(id)
+               : invalid("The path must end with a token's id, 16 hexadecimal digits.");
+}
+
+Result<void> take_update_member(const std::string& key, nlohmann::json& value,
+                                v1::TokenUpdate& update) {
+    if (key == "grants" && value.is_array() && !value.empty()) {
+        fsm::Token token;
+        for (nlohmann::json& grant : value) {
+            RAFT_RETURN_IF_FAILED(take_grant(grant, token));
+            fsm::encode_token_grant(token.grants.back(), *update.add_grants());
+        }
+    } else if (key == "max_bytes") {
+        fsm::Grant grant{.access = Access::write};
+        RAFT_RETURN_IF_FAILED(value.is_null() ? Result<void>() : take_max_bytes(value, grant));
+        update.set_max_bytes(grant.max_bytes);
+    } else if (key == "ttl") {
+        const Result<std::int64_t> ttl_ns =
+            value.is_null() ? Result<std::int64_t>(0) : parse_ttl_member(value);
+        RAFT_RETURN_IF_FAILED(ttl_ns);
+        update.set_ttl_ns(*ttl_ns);
+    } else if (key == "prev_revision" && value.is_number_unsigned()) {
+        update.set_prev_revision(value.get<std::uint64_t>());
+    } else {
+        return check_member(key, {"grants", "max_bytes", "ttl", "prev_revision"})
+            .value_or(invalid(R"("grants" must be a list of at least one grant, )"
+                              R"(and "prev_revision" a whole number.)"));
+    }
+    return {};
+}
+
+Result<UpdateToken> parse_token_update(const ApiRequest& request) {
+    const Result<fsm::TokenId> token_id = parse_token_id(request);
+    RAFT_RETURN_IF_FAILED(token_id);
+    auto [json, fault, id] = parse_json_body(request.http.body, token_json_values_max);
+    if (!fault.empty()) {
+        return invalid("The body " + fault + ".");
+    }
+    if (!json.is_object() || json.size() == json.count("prev_revision")) {
+        return invalid(R"(The body must have "grants", "max_bytes" or "ttl".)");
+    }
+    UpdateToken call;
+    call.update.set_id(*token_id);
+    for (const auto& [key, value] : json.items()) {
+        RAFT_RETURN_IF_FAILED(take_update_member(key, value, call.update));
+    }
+    return call;
+}
+
 Result<CreateToken> parse_new_token(const ApiRequest& request) {
     auto [json, fault, id] = parse_json_body(request.http.body, token_json_values_max);
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }
-    erase_nulls(json, {"ttl", "certificate"});
+    erase_nulls(json, {"ttl", "certificate", "issuer", "claims"});
     const bool has_both = json.is_object() && json.contains("name") && json["name"].is_string() &&
                           json.contains("grants") && json["grants"].is_array();
     if (!has_both) {
         return invalid(
             "The body must be "
             "{\"name\":\"ci\",\"grants\":[{\"prefix\":\"app/\",\"access\":\"write\"}]}, "
-            "with an optional \"ttl\" and \"certificate\".");
+            "with an optional \"ttl\", and a \"certificate\" or an \"issuer\" with \"claims\".");
     }
     for (const auto& [key, value] : json.items()) {
-        if (auto problem = check_member(key, {"name", "grants", "ttl", "certificate"})) {
+        if (auto problem =
+                check_member(key, {"name", "grants", "ttl", "certificate", "issuer", "claims"})) {
             return *std::move(problem);
         }
     }
@@ -110,6 +186,9 @@ Result<CreateToken> parse_new_token(const ApiRequest& request) {
     token.name = json["name"].get<std::string>();
     for (nlohmann::json& grant : json["grants"]) {
         RAFT_RETURN_IF_FAILED(take_grant(grant, token));
+    }
+    if (json.contains("issuer") || json.contains("claims")) {
+        RAFT_RETURN_IF_FAILED(take_binding(json["issuer"], json["claims"], token));
     }
     if (json.contains("certificate")) {
         token.certificate =
@@ -133,9 +212,9 @@ Result<CreateToken> parse_new_token(const ApiRequest& request) {
 
 HttpResponse new_token_response(const ApiRequest& request, const NewToken& created) {
     const fsm::Token& token = created.token;
-    Json json = {{"id", hexadecimal(token.id)}, {"token", created.secret}};
+    Json json = {{"id", hexadecimal(token.id)}};
+    set_unless_default("token", created.secret, json);
     add_rights_json(token, json);
-    set_unless_default("certificate", token.certificate, json);
     if (token.deadline_ns != 0) {
         json["expire"] = new_token_expiry(request, token.deadline_ns);
     }
@@ -146,17 +225,23 @@ Json token_json(const fsm::Token& token, std::int64_t utc_offset_ns) {
     Json json = {{"id", hexadecimal(token.id)}};
     add_rights_json(token, json);
     json["index"] = token.index;
-    set_unless_default("certificate", token.certificate, json);
+    set_unless_default("revision", token.revision, json);
+    set_unless_default("signed_in", token.kind == fsm::Token::Kind::identity && token.index != 0,
+                       json);
     if (token.deadline_ns != 0) {
         json["expire"] = rfc3339_text(token.deadline_ns + utc_offset_ns);
     }
     return json;
 }
 
+HttpResponse updated_token_response(const ApiRequest& request, const fsm::Token& token) {
+    return uncached_response(token_json(token, request.utc_offset_ns()));
+}
+
 HttpResponse tokens_response(const fsm::TokenTable& tokens, std::int64_t utc_offset_ns) {
     Json list = Json::array();
     for (const fsm::Token* token : tokens.tokens()) {
-        if (token->kind == fsm::Token::Kind::token) {
+        if (token->kind == fsm::Token::Kind::token || token->kind == fsm::Token::Kind::identity) {
             list.push_back(token_json(*token, utc_offset_ns));
         }
     }
@@ -174,11 +259,11 @@ Awaitable<HttpResponse> get_tokens(ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> delete_token(ApiRequest& request) {
-    const fsm::TokenId id = hexadecimal_id_of(request.name);
-    if (hexadecimal(id) != request.name) {
-        co_return invalid("The path must end with a token's id, 16 hexadecimal digits.");
+    const Result<fsm::TokenId> id = parse_token_id(request);
+    if (!id) {
+        co_return id.error();
     }
-    const Result<fsm::TokenId> revoked = co_await request.call(RevokeToken{id});
+    const Result<fsm::Token> revoked = co_await request.call(RevokeToken{*id});
     if (!revoked) {
         co_return revoked.error();
     }
@@ -198,6 +283,10 @@ Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
     if (const fsm::Token* const token = caller.owner()) {
         json["token"] = token_json(*token, request.utc_offset_ns());
         json["token"]["store"] = caller.home_of(*token).name;
+        json["by"] = caller.author();
+    }
+    if (const VerifiedJwt* const jwt = caller.jwt()) {
+        json["token"]["expire"] = rfc3339_text(jwt->expires_utc_ns);
     }
     co_return uncached_response(json);
 }
@@ -336,6 +425,8 @@ std::span<const Route> token_routes() {
         {"/v1/tokens", "GET", Input::timeout, get_tokens, RouteKind::administration},
         {"/v1/tokens", "POST", Input::timeout | Input::json_body,
          serve_call<parse_new_token, new_token_response>, RouteKind::administration},
+        {"/v1/tokens/{id}", "PATCH", Input::timeout | Input::json_body,
+         serve_call<parse_token_update, updated_token_response>, RouteKind::administration},
         {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token, RouteKind::administration},
         {"/v1/certificates", "GET", Input::timeout, get_certificates},
         {"/v1/certificates/{name}", "PUT", Input::timeout,

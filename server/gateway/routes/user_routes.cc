@@ -1,19 +1,58 @@
-// The routes for users: signing in with a password, and the list. The etcd API changes them.
+// The routes for signing in, and the lists of issuers and users. The etcd API changes the users.
+#include <algorithm>
+#include <array>
 #include <chrono>
+#include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include <nlohmann/json.hpp>
 
+#include "server/base/clock.h"
+#include "server/base/json_members.h"
 #include "server/base/printable.h"
+#include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
-#include "server/gateway/formats/grant_json.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/sign_in.h"
+#include "server/service/token_json.h"
 #include "server/service/user_calls.h"
 
 namespace cairn::server {
 namespace {
+
+Awaitable<HttpResponse> redeem_code(ApiRequest& request, const nlohmann::json& json,
+                                    SignInWait wait) {
+    const auto text = [&json](const char* key) { return json.at(key).get<std::string>(); };
+    CodeRequest code{text("issuer"), text("code"), text("code_verifier"), text("redirect_uri"),
+                     text("nonce")};
+    const Result<NewToken> created =
+        co_await sign_in(request.service, request.context, std::move(code), wait);
+    if (!created) {
+        co_return created.error();
+    }
+    co_return uncached_response({{"token", created->secret},
+                                 {"id", hexadecimal(created->token.id)},
+                                 {"name", created->token.name},
+                                 {"expire", rfc3339_text(system_clock().utc_ns() + login_ttl_ns)}});
+}
+
+Awaitable<HttpResponse> get_issuers(ApiRequest& request) {
+    const std::shared_ptr<Issuers>& issuers = request.service.options().issuers;
+    auto list = nlohmann::ordered_json::array();
+    for (const IssuerInfo& issuer : issuers ? issuers->list() : std::vector<IssuerInfo>()) {
+        nlohmann::ordered_json json = {
+            {"name", issuer.name}, {"url", issuer.url}, {"audience", issuer.audience}};
+        if (!issuer.client_id.empty()) {
+            json["client_id"] = issuer.client_id;
+            set_unless_default("authorization_endpoint", issuer.authorization_endpoint, json);
+            json["scopes"] = issuer.scopes;
+        }
+        list.push_back(std::move(json));
+    }
+    co_return uncached_response({{"issuers", std::move(list)}});
+}
 
 Awaitable<HttpResponse> post_authenticate(ApiRequest& request) {
     // The parser's own message could quote the password.
@@ -22,12 +61,20 @@ Awaitable<HttpResponse> post_authenticate(ApiRequest& request) {
     const auto has_text = [&json](const char* key) {
         return json.contains(key) && json.at(key).is_string();
     };
-    if (!has_text("name") || !has_text("password") || json.size() != 2) {
-        co_return invalid(R"(The body must be {"name":"alice","password":"…"}.)");
+    const bool has_code =
+        json.size() == 5 &&
+        std::ranges::all_of(std::array{"issuer", "code", "code_verifier", "redirect_uri", "nonce"},
+                            has_text);
+    if (!has_code && (!has_text("name") || !has_text("password") || json.size() != 2)) {
+        co_return invalid(R"(The body must be {"name":"alice","password":"…"}, or have "issuer", )"
+                          R"("code", "code_verifier", "redirect_uri" and "nonce".)");
     }
     const std::chrono::milliseconds timeout(
         request.context.timeout_ms != 0 ? request.context.timeout_ms : timeout_ms_max);
     const SignInWait wait{std::chrono::steady_clock::now() + timeout};
+    if (has_code) {
+        co_return co_await redeem_code(request, json, wait);
+    }
     const Result<std::string> token =
         co_await sign_in(request.service, request.context, json.at("name").get<std::string>(),
                          json.at("password").get<std::string>(), wait);
@@ -78,6 +125,7 @@ std::span<const Route> user_routes() {
          .is_public = true,
          .watches_client = true,
          .only_reads = true},
+        {"/v1/issuers", "GET", 0, get_issuers, RouteKind::plain, true},
         {"/v1/users", "GET", Input::timeout, get_users},
     };
     return routes;

@@ -16,12 +16,13 @@ bool may_lock_out(const v1::Command& command, const fsm::TokenTable* known) {
                action == v1::UserCommand::REMOVE_USER || action == v1::UserCommand::SET_PASSWORD ||
                (action == v1::UserCommand::REVOKE_ROLE && command.users().role() == fsm::root_name);
     }
-    if (command.tokens().revoke() == 0) {
+    const fsm::TokenId target =
+        command.tokens().has_update() ? command.tokens().update().id() : command.tokens().revoke();
+    if (target == 0) {
         return command.sender() == 0;  // the first token locks out everybody else
     }
     // A token that this node lacks may be anybody's. A login has the rights of its sessions.
-    const fsm::Token* const revoked =
-        known != nullptr ? known->find(command.tokens().revoke()) : nullptr;
+    const fsm::Token* const revoked = known != nullptr ? known->find(target) : nullptr;
     return revoked == nullptr || revoked->user ||
            revoked->rights->allows(fsm::NameUse::of_prefix(fsm::Access::backup_all_stores, {}));
 }

@@ -31,9 +31,13 @@ void read_ahead(fsm::TxnReader& reader, const fsm::StateMachine& state, std::siz
     }
 }
 
+const fsm::Token* token_of(const fsm::TokenTable& tokens, const auto& query) {
+    return query.identity ? query.identity.get() : tokens.find(query.sender);
+}
+
 void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
                     GetLease::Answer& found) {
-    const fsm::Token* const sender = state.tokens()->find(query.sender);
+    const fsm::Token* const sender = token_of(*state.tokens(), query);
     for (const fsm::Stored* const tied : state.leases().tied_to(fsm::lease_name(query.id))) {
         if (sender == nullptr || sender->allows({fsm::Access::read, tied->name()})) {
             found.name_bytes += found.names.emplace_back(tied->name()).size();
@@ -254,7 +258,7 @@ void EtcdReads::stop() {
 std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<GetLease> asked,
                              std::int64_t log_time_ns) {
     const fsm::TokenTable& tokens = *state_.summary().tokens();
-    const fsm::Token* const sender = tokens.find(asked->query.sender);
+    const fsm::Token* const sender = token_of(tokens, asked->query);
     const fsm::Stored* const lease = data.values().find(fsm::lease_name(asked->query.id));
     GetLease::Answer& found = asked->answer;
     found.is_forbidden = (sender == nullptr && !tokens.trusts(asked->query.sender)) ||
@@ -284,7 +288,7 @@ std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<GetLeas
 
 std::size_t EtcdReads::serve(const fsm::StateMachine& data, AskedPointer<ListLeases> asked) {
     const fsm::TokenTable& tokens = *state_.summary().tokens();
-    const fsm::Token* const sender = tokens.find(asked->query.sender);
+    const fsm::Token* const sender = token_of(tokens, asked->query);
     const fsm::StoredValues& values = data.values();
     std::size_t work = 0;
     for (auto lease = values.upper_bound(

@@ -122,9 +122,8 @@ void WriteQueue::admit(Pending write) {
 fsm::TokenId WriteQueue::owner_of(std::string_view command) {
     const fsm::TokenId sender =
         state_.summary().tokens()->requires_credentials() ? fsm::sender_of(command) : 0;
-    // A token that is unknown may be known at the next write.
-    if (sender != 0 && (sender != last_owner_.first || last_owner_.second == 0)) {
-        last_owner_ = {sender, state_.summary().tokens()->owner_of(sender)};
+    if (sender != 0 && sender != last_owner_.first) {
+        last_owner_ = {sender, state_.summary().tokens()->account_of(sender)};
     }
     return sender == 0 ? 0 : last_owner_.second;
 }

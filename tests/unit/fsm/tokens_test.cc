@@ -4,7 +4,9 @@
 #include <cstdint>
 #include <initializer_list>
 #include <limits>
+#include <map>
 #include <optional>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -438,4 +440,95 @@ TEST_CASE("tokens: a certificate belongs to one token, from version 10 on") {
     cluster.now_ns += 100;
     cluster.apply({});
     CHECK(holder("kube") == 0);
+}
+
+namespace {
+
+// Random changes of bound tokens and sign-ins. Token n is bound to the group n % 3.
+struct IdentityModel : Machine {
+    explicit IdentityModel(std::uint64_t seed) : Machine(identities_version), random(seed) {
+        REQUIRE(create({token(1)}).status == Status::ok);
+    }
+
+    void step(TokenId id) {
+        const TokenId target = 2 + random() % (id - 1);
+        const std::string prefix = std::to_string(random() % 4);
+        const auto ttl_ns = static_cast<std::int64_t>(random() % 3 == 0 ? 1 + random() % 90 : 0);
+        const std::uint64_t action = random() % 6;
+        if (action == 0) {
+            Token bound = token(id, {{prefix, Access::write}}, ttl_ns);
+            bound.issuer = "company";
+            bound.claims = {{"groups", std::to_string(id % 3)}};
+            REQUIRE(create({bound}, 1).status == Status::ok);
+            prefixes[id] = prefix;
+        } else if (action == 1) {
+            cairn::server::v1::Command command;
+            cairn::server::v1::TokenUpdate& update = *command.mutable_tokens()->mutable_update();
+            update.set_id(target);
+            update.set_ttl_ns(ttl_ns);
+            encode_token_grant({prefix, Access::write}, *update.add_grants());
+            if (apply(command.SerializeAsString(), 1).status == Status::ok) {
+                prefixes.at(target) = prefix;
+            }
+        } else if (action == 2) {
+            revoke(target, 1);
+        } else if (action == 3) {
+            Token person = token(id, {}, 200);
+            person.kind = Kind::identity;
+            person.issuer = "company";
+            person.matches =
+                machine.tokens()->matches_of("company", {{"groups", "0"}, {"groups", "1"}});
+            CHECK((create({person}).status == Status::ok) == !person.matches.empty());
+        } else {
+            create({child(Kind::login, id, target), child(Kind::session, id + 10'000, id)}, target);
+        }
+        now_ns += 3;
+        apply({});
+    }
+
+    bool any_allows(const std::vector<TokenId>& matches, const std::string& name) const {
+        return std::ranges::any_of(matches, [&](TokenId id) {
+            return machine.tokens()->find(id) != nullptr && prefixes.at(id) == name;
+        });
+    }
+
+    void check() {
+        const SharedTokens table = machine.tokens();
+        const std::optional<TokenTable> decoded = TokenTable::decode(table->encode());
+        REQUIRE(decoded.has_value());
+        CHECK(decoded.value_or(TokenTable()).memory_bytes() == table->memory_bytes());
+        const std::string name = std::to_string(random() % 4);
+        for (const Token* const each : table->tokens()) {
+            const Token& owner = *table->find(table->owner_of(each->id));
+            if (owner.kind == Kind::identity) {
+                CHECK(each->rights->allows({Access::write, name}) ==
+                      any_allows(owner.matches, name));
+            }
+        }
+        // A node that is behind names tokens that are gone.
+        Token jwt{.name = "company:job"};
+        for (const auto& [id, prefix] : prefixes) {
+            jwt.matches.insert(jwt.matches.end(), id % 3 == 0 ? 1 : 0, id);
+        }
+        std::string command;
+        encode_set(name, "v", {}, false, command, {});
+        append_identity(jwt, command);
+        CHECK((apply(command, 77'777).status == Status::ok) == any_allows(jwt.matches, name));
+    }
+
+    std::mt19937_64 random;
+    std::map<TokenId, std::string> prefixes;  // of all tokens that were ever bound
+};
+
+}  // namespace
+
+TEST_CASE("tokens: an identity has the rights of the bound tokens that remain") {
+    for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+        CAPTURE(seed);
+        IdentityModel model(seed);
+        for (TokenId id = 2; id < 150; ++id) {
+            model.step(id);
+            model.check();
+        }
+    }
 }

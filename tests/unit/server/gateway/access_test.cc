@@ -77,9 +77,9 @@ TEST_CASE("access: without a token, only what is public answers") {
         }
     }
     CHECK(open == std::set<std::string>{"POST /v1/session", "DELETE /v1/session",
-                                        "POST /v1/authenticate", "GET /livez", "GET /readyz",
-                                        "GET /openapi.json", "GET /", "GET /dashboard/{file}",
-                                        "GET /cairn.js", "GET *"});
+                                        "POST /v1/authenticate", "GET /v1/issuers", "GET /livez",
+                                        "GET /readyz", "GET /openapi.json", "GET /",
+                                        "GET /dashboard/{file}", "GET /cairn.js", "GET *"});
 }
 
 // A route that is missing here fails: it must be decided who may use it.

@@ -19,7 +19,8 @@ inline constexpr auto access_names = std::to_array<std::string_view>(
 // perhaps "to".
 nlohmann::ordered_json grants_json(std::span<const fsm::RangeGrant> grants);
 
-// Sets "name" and "grants". For a user and its tokens, it also sets "roles".
+// Sets "name" and "grants", and those of "roles", "certificate", "issuer", "claims" and "matches"
+// that apply.
 void add_rights_json(const fsm::Token& token, nlohmann::ordered_json& json);
 
 }  // namespace cairn::server

@@ -1,6 +1,7 @@
-#include "server/gateway/formats/grant_json.h"
+#include "server/service/token_json.h"
 
-#include "server/gateway/formats/json_members.h"
+#include "server/base/json_members.h"
+#include "server/base/printable.h"
 
 namespace cairn::server {
 namespace {
@@ -50,6 +51,15 @@ void add_rights_json(const fsm::Token& token, nlohmann::ordered_json& json) {
     if (!token.user) {
         json["name"] = token.name;
         json["grants"] = token_grants_json(token.grants);
+        set_unless_default("certificate", token.certificate, json);
+        set_unless_default("issuer", token.bound ? token.bound->front()->issuer : token.issuer,
+                           json);
+        for (const auto& [name, value] : token.claims) {
+            json["claims"][name] = value;
+        }
+        for (const fsm::TokenId id : token.matches) {
+            json["matches"].push_back(hexadecimal(id));
+        }
         return;
     }
     const fsm::Rights& rights = *token.user->rights;

@@ -1,0 +1,31 @@
+// Who has sent a command, according to one table of tokens. Deterministic.
+#pragma once
+
+#include <memory>
+
+#include "fsm/access/tokens.h"
+
+namespace cairn::server::v1 {
+class Command;
+}
+
+namespace cairn::fsm {
+
+class Sender {
+ public:
+    Sender() = default;
+    // Both are valid as long as the table.
+    Sender(const TokenTable& tokens, TokenId id) : id_(id), token_(tokens.find(id)) {}
+    Sender(const TokenTable& tokens, const server::v1::Command& command);
+
+    TokenId id() const { return id_; }  // 0: none
+    // Null if it has no valid token.
+    const Token* token() const { return token_; }
+
+ private:
+    TokenId id_ = 0;
+    const Token* token_ = nullptr;
+    std::shared_ptr<const Token> identity_;  // owns the token of a JWT
+};
+
+}  // namespace cairn::fsm
