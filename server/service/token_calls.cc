@@ -334,6 +334,7 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
     const VisibleStore& home = caller.home_of(*parent);
     call.store = home.view->id;
     call.created.store = home.name;
+    call.created.owner = home.tokens->owner_of(parent->id);
     // The cluster's administrators may choose any store.
     if (call.store != fsm::default_store_id &&
         caller.chosen_store().value_or(home.name) != home.name) {

@@ -73,6 +73,7 @@ struct SignedIn {
     NewToken session;               // has the rights of the token that signed in
     std::optional<NewToken> login;  // can only create sessions; none if the call had one
     std::string store = {};         // of the token
+    fsm::TokenId owner = 0;         // the token, user or identity that has signed in
 };
 
 // Creates a session for the caller's token or, if it sent none, for a login.

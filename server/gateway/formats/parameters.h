@@ -57,7 +57,8 @@ struct Input {
     static constexpr std::uint64_t only_json = 1ULL << 33;        // other media types get 415
     static constexpr std::uint64_t only_after_name = 1ULL << 34;  // after=NAME
     static constexpr std::uint64_t comment = 1ULL << 35;
-    static constexpr std::uint64_t marks = 1ULL << 36;  // lock and type
+    static constexpr std::uint64_t marks = 1ULL << 36;      // lock and type
+    static constexpr std::uint64_t any_query = 1ULL << 37;  // it is for the page, which reads it
 
     static constexpr std::uint64_t json_body = body | only_json;
     static constexpr std::uint64_t read = timeout | consistency | min_index;

@@ -150,7 +150,7 @@ Awaitable<HttpResponse> get_javascript_client(ApiRequest& request) {
 
 std::span<const Route> dashboard_routes() {
     static constexpr Route routes[] = {
-        {"/", "GET, HEAD", 0, get_page, RouteKind::plain, true},
+        {"/", "GET, HEAD", Input::any_query, get_page, RouteKind::plain, true},
         {"/dashboard/{file}", "GET, HEAD", 0, get_dashboard_file, RouteKind::plain, true},
         {"/cairn.js", "GET, HEAD", 0, get_javascript_client, RouteKind::plain, true},
     };

@@ -193,7 +193,7 @@ std::optional<Problem> read_inputs(ApiRequest& request) {
     // Beside a folder in the path, `prefix` is a flag, as it is for streams.
     const bool lists_path = !request.parameters.prefix.empty();
     std::optional<std::string> error = parse_parameters(
-        request.query,
+        (route.inputs & Input::any_query) != 0 ? std::string_view() : request.query,
         lists_path ? (route.inputs & ~Input::prefix_text) | Input::prefix_flag : route.inputs,
         request.parameters);
     if (lists_path && !request.parameters.is_prefix) {

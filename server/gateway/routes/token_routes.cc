@@ -377,6 +377,9 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
     const auto& [secret, token] = created->session;
     Json json = {{"token", secret}, {"expire", new_token_expiry(request, session_ttl_ns)}};
     add_rights_json(token, json);
+    if (token.bound) {
+        json["id"] = hexadecimal(created->owner);
+    }
     if (created->store != fsm::default_store_name) {
         json["store"] = created->store;
     }
