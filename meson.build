@@ -95,7 +95,7 @@ endif
 has_sanitizer = get_option('b_sanitize') != 'none'
 # raft/base/spdlog_source.cc knows these versions.
 is_self_contained = not has_sanitizer and dependency('fmt', version: ['>=9', '<11'], required: false).found()
-foreach archive : ['protobuf', 'nghttp2', 'uring', 'yaml', 'z', 'jemalloc', 'stdc++']
+foreach archive : ['protobuf', 'nghttp2', 'uring', 'yaml', 'z', 'cjose', 'jansson', 'jemalloc', 'stdc++']
   is_self_contained = is_self_contained and compiler.find_library(archive, static: true, required: false).found()
 endforeach
 summary('Needs only glibc and OpenSSL', is_self_contained, bool_yn: true)
@@ -105,6 +105,15 @@ nghttp2 = dependency('libnghttp2', version: '>=1.52', static: is_self_contained,
 liburing = dependency('liburing', version: '>=2.1', static: is_self_contained, include_type: 'system')
 libyaml = dependency('yaml-0.1', version: '>=0.2.5', static: is_self_contained, include_type: 'system')
 zlib = dependency('zlib', static: is_self_contained, include_type: 'system')
+# For the signatures of JWTs, Debian has only cjose, and conda-forge only jwt-cpp. Their pkg-config files aren't used,
+# because cjose's would also link OpenSSL statically.
+jose = [openssl]
+has_cjose = compiler.has_header('cjose/cjose.h')
+if has_cjose
+  jose += [compiler.find_library('cjose', static: is_self_contained), compiler.find_library('jansson', static: is_self_contained)]
+else
+  assert(compiler.has_header('jwt-cpp/jwt.h'), 'Neither cjose nor jwt-cpp was found; install one of them, with its headers.')
+endif
 spdlog = dependency('spdlog', include_type: 'system')
 cpp_runtime = declare_dependency()
 if is_self_contained

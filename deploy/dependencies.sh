@@ -84,6 +84,8 @@ missing_to_compile() {
     for header in jemalloc/jemalloc.h toml++/toml.h doctest/doctest.h; do
         compiler_meets "$compiler" "__has_include(<$header>)" version || echo "the library ${header%/*}, with its headers"
     done
+    compiler_meets "$compiler" '(__has_include(<cjose/cjose.h>) && __has_include(<jansson.h>)) || __has_include(<jwt-cpp/jwt.h>)' \
+        version || echo 'the libraries cjose and jansson, or jwt-cpp, with their headers'
 }
 
 missing_to_test() {

@@ -16,6 +16,7 @@ dependencies:
   - nlohmann_json=3
   - tomlplusplus=3
   - jemalloc=5
+  - jwt-cpp=0.7
   - libnghttp2
   - liburing
   - yaml

@@ -4,8 +4,10 @@ import os
 
 # Debian keeps the license of each package in its copyright file.
 DEBIAN_PACKAGES = {
+    "cjose": "libcjose-dev",
     "CLI11": "libcli11-dev",
     "fmt": "libfmt-dev",
+    "Jansson": "libjansson-dev",
     "jemalloc": "libjemalloc-dev",
     "JSON for Modern C++": "nlohmann-json3-dev",
     "LibYAML": "libyaml-dev",

@@ -164,6 +164,22 @@ budget_sources = files(
   'budget/pool.cc',
 )
 
+# the issuers of --issuers: their keys, and the identities that their JWTs prove
+identity_sources = files(
+  'identity/accepted_jwts.cc',
+  'identity/code_redeemer.cc',
+  'identity/configured_issuers.cc',
+  'identity/issuer.cc',
+  'identity/issuer_calls.cc',
+  'identity/issuer_http.cc',
+  has_cjose ? 'identity/jose_cjose.cc' : 'identity/jose_jwt_cpp.cc',
+  'identity/jwt.cc',
+  'identity/key_set.cc',
+  'identity/shared_issuers.cc',
+)
+# It is with the commands, which have the TOML parser.
+issuer_file_source = files('identity/issuer_file.cc')
+
 # the only way to the node: typed calls and subscriptions, with rights and audit
 service_sources = files(
   'service/audit_log.cc',
@@ -176,6 +192,7 @@ service_sources = files(
   'service/etcd_calls.cc',
   'service/gateway_port.cc',
   'service/history_calls.cc',
+  'service/identities.cc',
   'service/large_transactions.cc',
   'service/passwords/bcrypt.cc',
   'service/passwords/password_queue.cc',
@@ -188,6 +205,7 @@ service_sources = files(
   'service/stream_hub.cc',
   'service/subscription.cc',
   'service/token_calls.cc',
+  'service/token_json.cc',
   'service/certificate_calls.cc',
   'service/topic.cc',
   'service/user_calls.cc',
@@ -274,7 +292,6 @@ gateway_sources = files(
   'gateway/formats/atomic_value.cc',
   'gateway/formats/cluster_json.cc',
   'gateway/formats/flag_json.cc',
-  'gateway/formats/grant_json.cc',
   'gateway/formats/parameters.cc',
   'gateway/formats/plan_json.cc',
   'gateway/formats/socket_message.cc',
@@ -388,7 +405,7 @@ library_options = {
   'implicit_include_directories': false,
   'cpp_pch': 'base/precompiled.h',
   'cpp_args': pch_arguments,
-  'dependencies': [boost_asio, openssl, nghttp2, liburing, libyaml, zlib, proto, nlohmann_json, cli11, spdlog],
+  'dependencies': [boost_asio, openssl, nghttp2, liburing, libyaml, zlib, jose, proto, nlohmann_json, cli11, spdlog],
 }
 
 # What reads options, or waits for a cluster or a process, is optimized only in packages. That halves the time to compile it.
@@ -415,10 +432,10 @@ parts = {
     'split_size': 16,
   },
   'node': {
-    'sources': [node_sources, observe_sources, budget_sources, service_sources, plan_sources, base_sources, busy_sources, openapi_source],
+    'sources': [node_sources, observe_sources, budget_sources, identity_sources, service_sources, plan_sources, base_sources, busy_sources, openapi_source],
     'split_size': 24,
   },
-  'commands': {'sources': [command_sources, completion_source], 'split_size': 40},
+  'commands': {'sources': [command_sources, issuer_file_source, completion_source], 'split_size': 40},
 }
 command_optimization = [get_option('optimize_commands') ? 'optimization=s' : 'optimization=0']
 libraries = []

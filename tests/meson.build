@@ -156,6 +156,7 @@ test_files = {
     'unit/server/history/history_timeline_test.cc',
     'unit/server/history/marks_test.cc',
     'unit/server/history/value_fields_test.cc',
+    'unit/server/identity/identity_test.cc',
     'unit/server/node/disk_plan_test.cc',
     'unit/server/node/hand_over_test.cc',
     'unit/server/node/large_message_test.cc',

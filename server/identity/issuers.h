@@ -1,11 +1,10 @@
 // The issuers of --issuers: their keys, and the identities that their JWTs prove.
 //
-// One object for the process. All functions are for any thread, and none waits for the network. A
-// thread of its own fetches keys and redeems codes.
+// One object for the process. All functions are for any thread, and none waits for the network.
+// Each issuer has threads that fetch keys and redeem codes.
 #pragma once
 
 #include <atomic>
-#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -14,10 +13,10 @@
 #include <vector>
 
 #include "fsm/access/claims.h"
+#include "server/base/token_text.h"  // IWYU pragma: export
+#include "server/base/token_text.h"
 
 namespace cairn::server {
-
-inline constexpr std::size_t jwt_bytes_max = 15'000;
 
 // Immutable.
 struct VerifiedJwt {

@@ -236,6 +236,7 @@ ServiceOptions App::service_options() const {
     service.lease_reads = options_.lease_reads;
     service.pool = pool_;
     service.audit_log = security_.audit_log();
+    service.issuers = security_.issuers();
     service.may_run_open =
         !security_.operator_token() && (options_.insecure || !options_.is_exposed());
     set_client_limits(options_, service);
@@ -265,6 +266,9 @@ GatewayOptions App::gateway_options() const {
     gateway.api.client_settings = client_settings_json(options_);
     gateway.api.allowed_hosts = allowed_hosts(node_data_.advertised_address(options_));
     gateway.api.origins = {options_.allowed_origins, &view_.http_addresses};
+    if (security_.issuers()) {
+        gateway.gate.fields_bytes_max = 16'384;  // for a JWT with many groups
+    }
     set_client_limits(options_, limits_, gateway);
     return gateway;
 }

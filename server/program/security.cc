@@ -1,16 +1,19 @@
 #include "server/program/security.h"
 
+#include <chrono>
 #include <ctime>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include <boost/algorithm/string/join.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "raft/disk/file_system.h"
 #include "server/base/duration.h"
 #include "server/base/rfc3339.h"
 #include "server/base/token_text.h"
+#include "server/client/api/http_client.h"
 
 namespace cairn::server {
 namespace {
@@ -59,6 +62,30 @@ void add_certificate_problem(std::string_view option, const raft::TlsIdentity* i
     }
 }
 
+// A new client for each request reads the file of the CA again.
+Expected<IssuerResponse> request_from_issuer(const IssuerRequest& request,
+                                             const std::stop_token& stop) {
+    HttpQuestion question{request.form.empty() ? "GET" : "POST",
+                          request.url.target,
+                          {{"Host", request.url.host},
+                           {"Accept", "application/json, application/jwk-set+json"},
+                           {"User-Agent", "cairn"}},
+                          request.form};
+    if (!request.form.empty()) {
+        question.headers.emplace_back("Content-Type", "application/x-www-form-urlencoded");
+    }
+    if (!request.authorization.empty()) {
+        question.headers.emplace_back("Authorization", request.authorization);
+    }
+    HttpClient client({.token = {}, .ca = request.ca, .ca_option = "ca"});
+    HttpReply reply = client.ask(request.url.endpoint, question,
+                                 {.timeout = std::chrono::seconds(10), .stop = stop});
+    if (!reply.failure.empty()) {
+        return Error::unavailable(reply.failure);
+    }
+    return IssuerResponse{reply.status, std::move(reply.body)};
+}
+
 }  // namespace
 
 NodeProblems NodeSecurity::problems() const {
@@ -68,6 +95,12 @@ NodeProblems NodeSecurity::problems() const {
     }
     add_certificate_problem("--tls-cert", clients_.get(), problems);
     add_certificate_problem("--peer-cert", members_.get(), problems);
+    if (const auto names = issuers_ ? issuers_->without_keys() : std::vector<std::string>();
+        !names.empty()) {
+        problems.add_warning(ProblemKind::issuer_no_keys,
+                             "This node has no usable keys for the JWTs of these issuers: " +
+                                 boost::join(names, ", ") + ".");
+    }
     return problems;
 }
 
@@ -79,6 +112,12 @@ Expected<> NodeSecurity::load(const ServeOptions& options) {
     RAFT_RETURN_IF_FAILED(load_identity(
         "--peer-cert", {options.peer_cert, options.peer_key, options.peer_ca}, members_));
     RAFT_RETURN_IF_FAILED(load_token(options));
+    if (!options.issuers.empty()) {
+        issuers_ = std::make_shared<ConfiguredIssuers>(options.issuers, request_from_issuer);
+        if (const Expected<> started = issuers_->start(); !started) {
+            return Error::invalid("--issuers: " + started.error().text);
+        }
+    }
     if (!options.audit_log.empty()) {
         std::string error;
         audit_log_ = AuditLog::open(options.audit_log, error);
@@ -122,6 +161,9 @@ void NodeSecurity::reload() {
     }
     if (keeper_) {
         keeper_->reload();
+    }
+    if (issuers_) {
+        issuers_->reload();
     }
 }
 

@@ -249,6 +249,9 @@ void add_security_options(OptionTable& table, ServeOptions& options) {
         "File with the token of an administrator. It is created in the\n"
         "cluster if it doesn't exist; from then on, clients need a token.\n"
         "--join uses it, too");
+    add(table, "issuers", "FILE", options.issuers, parse_path, Clients::ignore_it,
+        "TOML file with the OpenID Connect issuers whose JWTs and sign-ins\n"
+        "the node accepts. It is reloaded when it changes, and on SIGHUP");
     add(table, "audit-log", "FILE", options.audit_log, parse_path, Clients::ignore_it,
         "File for one JSON line per write, administrative request and\n"
         "rejected request. SIGHUP reopens the file");

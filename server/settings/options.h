@@ -51,6 +51,7 @@ struct ServeOptions {
     std::string client_ca;  // a PEM file, only with tls_cert; empty: none
     bool require_client_cert = false;
     std::string admin_token_file;  // see read_token_file(); empty: none
+    std::string issuers;           // a TOML file; empty: none
     std::string audit_log;         // a file; empty: none
     bool insecure = false;
 

@@ -61,6 +61,9 @@ constexpr ProblemTexts problem_texts[] = {
      "The data is from an earlier release, and isn't served until its cluster version has risen.",
      "Start all members with this release. If the others run the last release, you can run cairn "
      "upgrade finish instead."},
+    {ProblemKind::issuer_no_keys, "issuer_no_keys",
+     "This node has no usable keys for the JWTs of an issuer.",
+     "Check that the node can reach the issuer; its log names the cause."},
 };
 static_assert(is_indexed_by(problem_texts, &ProblemTexts::kind, problem_kind_count));
 

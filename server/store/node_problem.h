@@ -34,10 +34,11 @@ enum class ProblemKind : std::uint8_t {
     history_short,
     behind,
     old_data,
+    issuer_no_keys,
 };
 
 inline constexpr std::size_t problem_kind_count =
-    static_cast<std::size_t>(ProblemKind::old_data) + 1;
+    static_cast<std::size_t>(ProblemKind::issuer_no_keys) + 1;
 
 // The log and the list of problems warn this long before a certificate expires.
 inline constexpr std::int64_t certificate_warning_s = std::int64_t{21} * 86'400;
