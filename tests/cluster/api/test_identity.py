@@ -37,7 +37,7 @@ def test_identity_of_tokens_and_sessions(make_cluster, directory: str) -> None:
             own = whoami(node, secret, "?store=shop")
             assert abs(datetime.datetime.fromisoformat(own["token"].pop("expire")) - expire).total_seconds() < 60
             assert own == {"cluster_id": status["cluster_id"], "cluster_name": "Zürich 1", "store": "shop",
-                           "token": {**listed, "store": home}}, own
+                           "by": "cluster:ci" if home == "default" else "ci", "token": {**listed, "store": home}}, own
     expect(StoreClient(node, created["token"]).request("GET", "/v1/whoami?store=default"), 403)
     expect(StoreClient(node, None).request("GET", "/v1/whoami"), 401)
     expect(admin.request("GET", "/v1/whoami?store=none"), 404)

@@ -339,7 +339,7 @@ def test_verify_and_dump(make_cluster):
 
     records = dumped()
     assert {(each["store"], each["administrator"]) for each in records if each.get("does") == "set"} >= {
-        ("a", "tests"), ("b", "tests"), ("late", "tests")}
+        (store, "cluster:tests") for store in ("a", "b", "late")}
     assert {each.get("does") for each in records} >= {"create_store", "publish_store", "delete_store"}
     assert "invalid command" not in str(records)
     assert {each.get("store") for each in dumped("--snapshot") if each["record"] == "snapshot"} >= {None, "a", "b"}

@@ -62,7 +62,7 @@ def test_a_person_signs_in_at_a_real_provider(make_cluster: MakeCluster, directo
     session = expect(holder(node, person["token"]).request("POST", "/v1/session"), 201).json
     assert session["issuer"] == "company" and author(holder(node, session["token"]), "app/a") == ANA
     expect(holder(node, session["token"]).put("other", ""), 403)
-    revoke(holder(node, person["token"]), person)
+    revoke(holder(node, session["token"]), session)
     for token in (person, session):
         expect(holder(node, token["token"]).get("app/a"), 401)
 
@@ -116,7 +116,7 @@ def test_a_sign_in_follows_the_tokens_that_matched(make_cluster: MakeCluster, di
         expect(client.request("DELETE", f"/v1/tokens/{first['id']}"), 403)
         a, b, of_session, other = (site.node.stream(f"/v1/events/{name}", bearer(token)) for name, token in (
             ("a", person["token"]), ("b", person["token"]), ("a", session), ("b", colleague["token"])))
-        revoke(site.admin, colleague)
+        revoke(holder(site.node, colleague["token"]), colleague)
         check_ends(other)
         expect(update(site.admin, first, "write new", max_bytes=1000), 200)
         check_ends(a)

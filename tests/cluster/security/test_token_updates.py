@@ -111,7 +111,7 @@ def test_nobody_gives_more_than_they_have(token_cluster: harness.Cluster) -> Non
     tenant = stores.create(token_cluster, "giving").with_token().client()
     expect(update(tenant, token, "admin"), 404, "no_such_token")
     own = create(tenant, "own", "backup")
-    everything = [{"access": "backup", "all_stores": True}]
+    everything = grants("backup_all_stores")
     at_creation = tenant.request("POST", "/v1/tokens", {"name": "all", "grants": everything})
     assert at_creation.status in (400, 403), at_creation
     expect(update(tenant, own, grants=everything), at_creation.status)
