@@ -125,12 +125,15 @@ client_sources = files(
   'processes/transaction_feed.cc',
   'processes/variables.cc',
   'session/cluster_creation.cc',
+  'session/code_flow.cc',
   'session/connection.cc',
   'session/contexts.cc',
   'session/curl.cc',
   'session/inherited.cc',
+  'session/logins.cc',
   'session/members.cc',
   'session/session.cc',
   'session/sign_in.cc',
+  'session/token_sources.cc',
 )
 subdir('commands')

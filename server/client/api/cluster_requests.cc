@@ -102,7 +102,30 @@ HttpQuestion CreateToken::http() const {
     if (!common_name.empty()) {
         body["certificate"] = common_name;
     }
+    if (!issuer.empty()) {
+        body["issuer"] = issuer;
+        body["claims"] = claims;
+    }
     return json_request("POST", "/v1/tokens", body);
+}
+
+bool UpdatedToken::read(const Json& json) {
+    all = json;
+    return json.contains("id");
+}
+
+HttpQuestion UpdateToken::http() const {
+    Json body{{"prev_revision", prev_revision}};
+    if (!grants.is_null()) {
+        body["grants"] = grants;
+    }
+    if (max_bytes) {
+        body["max_bytes"] = *max_bytes == 0 ? Json() : Json(*max_bytes);
+    }
+    if (ttl) {
+        body["ttl"] = ttl->empty() ? Json() : Json(*ttl);
+    }
+    return json_request("PATCH", "/v1/tokens/" + id, body);
 }
 
 HttpQuestion RevokeToken::http() const {
@@ -121,6 +144,30 @@ bool PasswordToken::read(const Json& json) {
 
 HttpQuestion Authenticate::http() const {
     return json_request("POST", "/v1/authenticate", {{"name", name}, {"password", password}});
+}
+
+bool IssuerList::read(const Json& json) {
+    issuers = member_of(json, "issuers");
+    return issuers.is_array();
+}
+
+bool LoginToken::read(const Json& json) {
+    token = string_of(json, "token");
+    if (!server::is_token_text(token)) {
+        return false;
+    }
+    details = json;
+    details.erase("token");
+    return true;
+}
+
+HttpQuestion RedeemCode::http() const {
+    return json_request("POST", "/v1/authenticate",
+                        {{"issuer", issuer},
+                         {"code", code},
+                         {"code_verifier", code_verifier},
+                         {"redirect_uri", redirect_uri},
+                         {"nonce", nonce}});
 }
 
 bool UserList::read(const Json& json) {

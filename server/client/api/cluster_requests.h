@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -110,6 +111,29 @@ struct CreateToken {
     bool admin = false;
     std::string common_name;  // client certificates with this name get the rights; empty: none
     std::string ttl;
+    // With an issuer, the token has no secret, and applies to the identities with all these claims.
+    std::string issuer = {};
+    std::map<std::string, std::string> claims = {};
+
+    server::HttpQuestion http() const;
+};
+
+struct UpdatedToken {
+    Json all;
+
+    bool read(const Json& json);
+};
+
+// The request fails with 412 if the token's revision isn't `prev_revision`.
+struct UpdateToken {
+    using Result = UpdatedToken;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::string id;
+    std::uint64_t prev_revision = 0;
+    // What is null or nullopt stays as it is.
+    Json grants;
+    std::optional<std::uint64_t> max_bytes;  // for each write grant; 0: no limit
+    std::optional<std::string> ttl;          // empty: the token doesn't expire
 
     server::HttpQuestion http() const;
 };
@@ -148,6 +172,39 @@ struct Authenticate {
 
     std::string name;
     std::string password;
+
+    server::HttpQuestion http() const;
+};
+
+struct IssuerList {
+    Json issuers;
+
+    bool read(const Json& json);
+};
+
+struct ListIssuers {
+    using Result = IssuerList;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    static server::HttpQuestion http() { return {.target = "/v1/issuers"}; }
+};
+
+struct LoginToken {
+    std::string token;
+    Json details;  // the rest of the response
+
+    bool read(const Json& json);
+};
+
+// Exchanges an issuer's authorization code for a token. The code works only once.
+struct RedeemCode {
+    using Result = LoginToken;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::string issuer;
+    std::string code;
+    std::string code_verifier;
+    std::string redirect_uri;
+    std::string nonce;
 
     server::HttpQuestion http() const;
 };

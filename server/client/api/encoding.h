@@ -2,6 +2,7 @@
 #pragma once
 
 #include <chrono>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -13,6 +14,17 @@ void add_parameter(std::string_view name, std::string_view value, std::string& t
 // Adds nothing for an empty value.
 void add_if_given(std::string_view name, std::string_view value, std::string& target);
 void add_duration(std::string_view name, std::chrono::milliseconds duration, std::string& target);
+
+// Without padding (RFC 7515). Invalid text decodes to an empty string.
+std::string to_base64url(std::string_view bytes);
+std::string from_base64url(std::string text);
+
+struct WebAddress {
+    server::Endpoint endpoint;
+    std::string target;
+};
+// Accepts only a URL that may get secrets: https://, or http:// on loopback.
+std::optional<WebAddress> parse_private_url(std::string_view url);
 
 // How current a read must be. Empty members leave the node's default.
 struct Consistency {

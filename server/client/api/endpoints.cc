@@ -60,7 +60,8 @@ std::string reason_of(const server::HttpReply& reply, const Json& problem) {
     const std::string detail = string_of(problem, "detail");
     return (detail.empty() ? "HTTP status " + std::to_string(reply.status)
                            : server::printable(detail.substr(0, detail_bytes_max))) +
-           (reply.status == 401
+           (!reply.advice.empty() ? " " + reply.advice
+            : reply.status == 401
                 ? " Set the token with --token-file or CAIRN_TOKEN, or sign in with --user."
                 : "");
 }

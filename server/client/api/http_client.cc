@@ -353,16 +353,30 @@ std::shared_ptr<raft::NameLookup> HttpClient::host_of(const Address& address) {
     return host;
 }
 
-std::string HttpClient::token() const {
+CurrentToken HttpClient::token(const HttpPatience& patience) const {
+    if (access_.token_source) {
+        return access_.token_source(patience);
+    }
     const std::lock_guard lock(shared_->mutex);
-    return shared_->token.empty() ? access_.token : shared_->token;
+    return {.token = shared_->token.empty() ? access_.token : shared_->token};
 }
 
 HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question,
                           const HttpPatience& patience, const BodySink& sink) {
+    const CurrentToken used = token(patience);
+    if (has_token_source() && used.token.empty()) {
+        return {.failure = used.advice, .is_final = used.is_final};
+    }
     // Without a token, a node goes by the client's certificate, which may have fewer rights.
-    const bool has_token = !token().empty();
-    HttpReply reply = ask_once(endpoint, question, patience, sink);
+    const bool has_token = !used.token.empty();
+    HttpReply reply = ask_once(endpoint, question, patience, sink, used);
+    if (reply.status == 401 && has_token_source()) {
+        // The token may have been replaced and revoked while the request was under way.
+        const CurrentToken next = token(patience);
+        return next.token.empty() || next.token == used.token
+                   ? reply
+                   : ask_once(endpoint, question, patience, sink, next);
+    }
     const bool is_refused =
         reply.status == 401 || (reply.status == 403 && !has_token && !access_.certificate.empty());
     if (std::string fresh = is_refused && sign_in_ ? sign_in_(endpoint, patience, reply) : "";
@@ -370,15 +384,16 @@ HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question
         std::unique_lock lock(shared_->mutex);
         shared_->token = std::move(fresh);
         lock.unlock();
-        return ask_once(endpoint, question, patience, sink);
+        return ask_once(endpoint, question, patience, sink, token(patience));
     }
     return reply;
 }
 
 HttpReply HttpClient::ask_once(const Endpoint& endpoint, const HttpQuestion& question,
-                               const HttpPatience& patience, const BodySink& sink) {
+                               const HttpPatience& patience, const BodySink& sink,
+                               const CurrentToken& token) {
     HttpAccess access = access_;
-    access.token = token();
+    access.token = token.token;
     HttpTransfer transfer{endpoint, access, question, patience, sink, {}, false};
     if (endpoint.tls) {
         std::call_once(shared_->trust_loaded, [this] { shared_->trust_fault = load_trust(); });
@@ -409,6 +424,9 @@ HttpReply HttpClient::ask_once(const Endpoint& endpoint, const HttpQuestion& que
     // One name can stand for several nodes, and a node that hangs still accepts connections.
     if (!transfer.reply.failure.empty() || transfer.reply.status >= 500) {
         host->demote(dialed.remote);
+    }
+    if (transfer.reply.status == 401) {
+        transfer.reply.advice = token.advice;
     }
     return std::move(transfer.reply);
 }

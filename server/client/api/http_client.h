@@ -52,6 +52,7 @@ struct HttpReply {
     bool is_standby = false;  // the header Cairn-Member says that the node is in no cluster
     std::string now = {};     // the header Cairn-Now: the cluster's clock
     std::string index = {};   // the header Cairn-Index: the moment of a read
+    std::string advice = {};  // CurrentToken::advice, after a 401
 };
 
 struct HttpPatience {
@@ -71,6 +72,14 @@ struct HttpPatience {
 // Gets a part of a body. False ends the request.
 using BodySink = std::function<bool(std::string_view piece)>;
 
+struct CurrentToken {
+    std::string token = {};   // empty: there is none now, so no request is sent
+    std::string advice = {};  // printable: why there is none, or what to do if a node refuses it
+    bool is_final = false;    // as in HttpReply, if there is none
+};
+// Is called before each request, on any thread.
+using TokenSource = std::function<CurrentToken(const HttpPatience&)>;
+
 // Who the client is, and which servers it trusts.
 struct HttpAccess {
     std::string token;  // sent with every request; empty: none
@@ -79,8 +88,9 @@ struct HttpAccess {
     bool trusts_system = false;      // also with `ca`
     // PEM files of a client certificate, for servers that ask for one; empty: none.
     std::string certificate = {};
-    std::string key = {};    // empty: it is in `certificate`
-    std::string store = {};  // chosen in every request; empty: none
+    std::string key = {};           // empty: it is in `certificate`
+    std::string store = {};         // chosen in every request; empty: none
+    TokenSource token_source = {};  // if it is set, it replaces `token`
 };
 
 // Copies can be used on other threads.
@@ -96,7 +106,10 @@ class HttpClient {
     using SignIn =
         std::function<std::string(const Endpoint&, const HttpPatience&, HttpReply& refusal)>;
     void set_sign_in(SignIn sign_in) { sign_in_ = std::move(sign_in); }
-    std::string token() const;
+    // Whether a token that a node has refused can be followed by a new one.
+    bool has_token_source() const { return access_.token_source != nullptr; }
+    // The token for the next request.
+    CurrentToken token(const HttpPatience& patience) const;
 
     // With a sink, the body of a 200 goes there, however long it is. The token goes to `endpoint`,
     // so that must be an address that the user or the cluster named. Redirects aren't followed.
@@ -119,7 +132,8 @@ class HttpClient {
     };
 
     HttpReply ask_once(const Endpoint& endpoint, const HttpQuestion& question,
-                       const HttpPatience& patience, const BodySink& sink);
+                       const HttpPatience& patience, const BodySink& sink,
+                       const CurrentToken& token);
     // Returns an empty string, or what is wrong with a file of `access_`.
     std::string load_trust();
     std::shared_ptr<raft::NameLookup> host_of(const Address& address);

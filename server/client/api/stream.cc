@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
+#include <string>
 #include <utility>
 
 #include "server/client/api/encoding.h"
@@ -26,6 +28,9 @@ class StreamReader {
 
  private:
     server::HttpReply connect();
+    std::string current_token() const;
+    // Returns true once the token differs from `refused`.
+    bool wait_for_new_token(const std::string& refused);
     // False ends the connection.
     bool take_line(std::string_view line);
     bool deliver(const Json& message, std::string_view line);
@@ -39,6 +44,9 @@ class StreamReader {
     // The cluster that gave out the cursor; "0": unknown.
     std::string cluster_ = request_.cluster.empty() ? "0" : request_.cluster;
     bool is_done_ = false;
+    bool has_started_ = false;  // a node has accepted the stream
+    // When waiting for a new token ends; none: no node has refused one since the last message.
+    std::optional<Endpoints::Clock::time_point> token_due_at_;
     // These describe the current connection.
     bool has_message_ = false;
     bool has_delivered_ = false;
@@ -48,7 +56,13 @@ class StreamReader {
 Asked StreamReader::run() {
     endpoints_.begin();
     while (true) {
+        const bool can_renew = has_started_ && endpoints_.client().has_token_source();
+        const std::string token = can_renew ? current_token() : "";
         Asked asked{.reply = connect(), .endpoint = endpoints_.current()};
+        if (asked.reply.status == 401 && can_renew && wait_for_new_token(token)) {
+            endpoints_.begin();
+            continue;
+        }
         if (is_done_ || Endpoints::Clock::now() >= end_at_ || endpoints_.stop().stop_requested()) {
             return asked;
         }
@@ -67,6 +81,23 @@ Asked StreamReader::run() {
             return asked;
         }
     }
+}
+
+std::string StreamReader::current_token() const {
+    return endpoints_.client()
+        .token({.timeout = endpoints_.attempt(), .end_at = end_at_, .stop = endpoints_.stop()})
+        .token;
+}
+
+bool StreamReader::wait_for_new_token(const std::string& refused) {
+    token_due_at_ = token_due_at_.value_or(Endpoints::Clock::now() + endpoints_.timeout());
+    while (endpoints_.pause(milliseconds(200)) &&
+           Endpoints::Clock::now() < std::min(*token_due_at_, end_at_)) {
+        if (const std::string token = current_token(); !token.empty() && token != refused) {
+            return true;
+        }
+    }
+    return false;
 }
 
 server::HttpReply StreamReader::connect() {
@@ -97,6 +128,8 @@ bool StreamReader::take_line(std::string_view line) {
     const bool is_first = !std::exchange(has_message_, true);
     if (is_first) {
         endpoints_.mark_served();
+        has_started_ = true;
+        token_due_at_.reset();
     }
     const std::string type = string_of(message, "type");
     // `cluster` makes a node begin with one of these two. The sink gets the stream as it is

@@ -1,7 +1,8 @@
 // Reads a watch or an event stream, and resumes it on another node.
 //
 // Any thread; blocks. When a node ends the stream or is silent for too long, the next node
-// continues after the last message, so that none is lost or repeated.
+// continues after the last message, so that none is lost or repeated. If its token expires or is
+// revoked, it waits up to the timeout for a new one from the client's token source.
 #pragma once
 
 #include <chrono>

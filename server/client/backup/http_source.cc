@@ -35,6 +35,22 @@ BackupAttempt backup_attempt_of(const server::HttpReply& reply, const Verdict& v
 
 }  // namespace
 
+// A follower that has been running gives its token file the timeout to get a new token.
+BackupAttempt HttpSource::with_token_patience(BackupAttempt attempt,
+                                              const server::HttpReply& reply) {
+    const Endpoints::Clock::time_point now = Endpoints::Clock::now();
+    if (reply.status == 200) {
+        was_accepted_ = true;
+        refused_since_.reset();
+    } else if (reply.status == 401 && was_accepted_ && endpoints_.client().has_token_source()) {
+        refused_since_ = refused_since_.value_or(now);
+        if (now < *refused_since_ + endpoints_.timeout()) {
+            attempt.kind = BackupAttempt::Kind::unavailable;
+        }
+    }
+    return attempt;
+}
+
 void HttpSource::next_node() {
     Asked ignored;
     endpoints_.begin();
@@ -57,11 +73,12 @@ BackupAttempt HttpSource::list_stores(server::ListedPositions& positions) {
                  !std::ranges::all_of(positions | std::views::keys, fsm::is_store_name))) {
         mark_malformed(list.asked);
     }
-    if (list) {
-        return {};
+    BackupAttempt attempt;
+    if (!list) {
+        attempt = {list.status() == exit_unavailable ? unavailable : refused,
+                   list.asked.endpoint.text() + ": " + list.asked.verdict.reason};
     }
-    return {list.status() == exit_unavailable ? unavailable : refused,
-            list.asked.endpoint.text() + ": " + list.asked.verdict.reason};
+    return with_token_patience(std::move(attempt), list.asked.reply);
 }
 
 HttpSource::Changes HttpSource::read_changes(const fsm::Cursor& after) {
@@ -73,7 +90,8 @@ HttpSource::Changes HttpSource::read_changes(const fsm::Cursor& after) {
                                                        .silence = endpoints_.attempt(),
                                                        .answer_bytes_max = INT_MAX,
                                                        .stop = endpoints_.stop()});
-    BackupAttempt attempt = backup_attempt_of(reply, judge(reply, Repeat::harmless, false));
+    BackupAttempt attempt =
+        with_token_patience(backup_attempt_of(reply, judge(reply, Repeat::harmless, false)), reply);
     if (reply.status == 400) {  // the index is ahead of the store; a full backup shows why
         attempt.kind = BackupAttempt::Kind::gone;
     }
@@ -88,7 +106,8 @@ server::Expected<BackupAttempt> HttpSource::download(const std::string& path) {
         const Downloaded got = download_backup({}, file.get(), session_);
         errno = got.write_error;
         if (got.write_error == 0 && ::fsync(file.get()) == 0 && file.close()) {
-            return backup_attempt_of(got.asked.reply, got.asked.verdict);
+            return with_token_patience(backup_attempt_of(got.asked.reply, got.asked.verdict),
+                                       got.asked.reply);
         }
     }
     return system_failure(path);
@@ -97,7 +116,8 @@ server::Expected<BackupAttempt> HttpSource::download(const std::string& path) {
 BackupAttempt HttpSource::read_catalog(std::optional<fsm::Catalog>& catalog) {
     const Downloaded got = download_backup({}, -1, session_);
     catalog = got.catalog;
-    return backup_attempt_of(got.asked.reply, got.asked.verdict);
+    return with_token_patience(backup_attempt_of(got.asked.reply, got.asked.verdict),
+                               got.asked.reply);
 }
 
 std::optional<std::string> HttpSource::confirm(const SavedTimes& saved) {

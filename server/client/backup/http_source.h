@@ -30,6 +30,11 @@ class HttpSource final : public server::BackupSource {
                              std::optional<std::chrono::nanoseconds> time_max) override;
 
  private:
+    server::BackupAttempt with_token_patience(server::BackupAttempt attempt,
+                                              const server::HttpReply& reply);
+
+    bool was_accepted_ = false;
+    std::optional<Endpoints::Clock::time_point> refused_since_;  // the first 401 after a success
     Session& session_;
     Endpoints& endpoints_;
     std::jthread stop_timer_;

@@ -56,6 +56,8 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
     }
     reject_if(is_curl_ && !connection_.user.empty(),
               "--curl: can't show a command that signs in first; use a token instead of --user");
+    reject_if(is_curl_ && !connection_.github_audience.empty(),
+              "--curl: can't show a command that first gets a JWT with --github-audience");
 }
 
 int ClusterCommand::execute() {

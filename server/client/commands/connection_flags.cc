@@ -17,10 +17,14 @@
 #include "server/client/commands/flags.h"
 #include "server/client/session/contexts.h"
 #include "server/client/session/inherited.h"
+#include "server/client/session/logins.h"
 #include "server/settings/cli_option.h"
 
 namespace cairn::client {
 namespace {
+
+constexpr const char* token_variables[] = {"CAIRN_TOKEN", "CAIRN_TOKEN_FILE",
+                                           "CAIRN_GITHUB_AUDIENCE"};
 
 bool has_all_endpoints(const SavedContext& context,
                        const std::vector<server::Endpoint>& endpoints) {
@@ -82,13 +86,24 @@ std::string connection_words(const CLI::App& command, const std::string& context
 }
 
 // The token has no option: everybody on the machine can read the command lines of others.
-void apply_variables(CLI::App& command, const server::Environment& environment,
-                     Connection& connection) {
+void apply_variables(CLI::App& command, server::Environment environment, Connection& connection) {
+    // An option for one kind of token overrides the variables for the others.
+    std::vector<std::string> given;
+    for (const char* const name : token_variables) {
+        if (connection.has_token() && name != std::string_view("CAIRN_TOKEN")) {
+            environment.erase(name);
+        } else if (!server::variable_text(environment, name).empty()) {
+            given.emplace_back(name);
+        }
+    }
+    if (given.size() > 1) {
+        throw CLI::ValidationError("set only one of " + CLI::detail::join(given, " and "));
+    }
     server::read_variables(command, environment);
     connection.context.clear();
     if (const std::string token = server::variable_text(environment, "CAIRN_TOKEN");
         !token.empty()) {
-        connection.token = server::parse_or_throw("CAIRN_TOKEN", server::parse_token, token);
+        connection.token = server::parse_or_throw("CAIRN_TOKEN", server::parse_token_or_jwt, token);
     }
 }
 
@@ -106,6 +121,7 @@ void fill_options(const SavedContext& settings, CLI::App& command, const Connect
     fill("--store", settings.store);
     fill("--token-file", connection.has_credentials() ? "" : settings.token_file);
     fill("--user", connection.has_credentials() ? "" : settings.user);
+    fill("--github-audience", connection.has_credentials() ? "" : settings.github_audience);
     if (connection.certificate.empty() && connection.key.empty()) {
         fill("--client-cert", settings.certificate);
         fill("--client-key", settings.key);
@@ -150,15 +166,22 @@ bool names_other_cluster(const CLI::App& command, const ParentConnection& parent
 std::string ignored_credentials(const server::Environment& environment,
                                 const Connection& connection) {
     if (const std::string text = server::variable_text(environment, "CAIRN_TOKEN"); !text.empty()) {
-        const server::Expected<std::string> token = server::parse_token(text);
-        const server::Expected<std::string> own = server::read_token_file(connection.token_file);
+        const server::Expected<std::string> token = server::parse_token_or_jwt(text);
+        const server::Expected<std::string> own =
+            server::read_token_or_jwt_file(connection.token_file);
         return token && own && *token == *own ? "" : "CAIRN_TOKEN";
     }
-    const std::string path = server::variable_text(environment, "CAIRN_CLIENT_CERT");
-    std::error_code missing;  // a missing file counts as a different certificate
-    return path.empty() || std::filesystem::equivalent(path, connection.certificate, missing)
-               ? ""
-               : "CAIRN_CLIENT_CERT";
+    if (!server::variable_text(environment, "CAIRN_GITHUB_AUDIENCE").empty()) {
+        return "CAIRN_GITHUB_AUDIENCE";
+    }
+    const auto differs = [&environment](const char* variable, const std::string& own) {
+        const std::string path = server::variable_text(environment, variable);
+        std::error_code missing;  // a missing file counts as a different one
+        return !path.empty() && !std::filesystem::equivalent(path, own, missing);
+    };
+    return differs("CAIRN_TOKEN_FILE", connection.token_file)     ? "CAIRN_TOKEN_FILE"
+           : differs("CAIRN_CLIENT_CERT", connection.certificate) ? "CAIRN_CLIENT_CERT"
+                                                                  : "";
 }
 
 // Returns a warning, if there is one. Other credentials may belong to another store, so a write
@@ -180,50 +203,9 @@ std::optional<std::string> check_ignored_variable(const Connection& connection, 
         variable, name);
 }
 
-}  // namespace
-
-void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store) {
-    add_option(command, "--context", "CONTEXT", connection.context, parse_context_name,
-               "Saved nodes and credentials to use; see cairn context\n[CAIRN_CONTEXT]");
-    server::add_list(
-        command, "--endpoint", "HOST:PORT", connection.endpoints,
-        [&connection](const std::string& text) { return connection.parse_endpoint(text); },
-        "Node to use. Repeat the option or separate nodes with commas: if\n"
-        "one can't respond, the next is tried. Write https:// before a node\n"
-        "that uses TLS\n"
-        "[CAIRN_ENDPOINT, default 127.0.0.1:8080]");
-    add_option(command, "--ca", "FILE", connection.ca, parse_credentials_path,
-               "PEM file with the CAs to trust for https:// nodes\n"
-               "[CAIRN_CA, default those of this machine]");
-    add_option(command, "--client-cert", "FILE", connection.certificate, parse_credentials_path,
-               "PEM file with a client certificate for https:// nodes\n[CAIRN_CLIENT_CERT]");
-    add_option(command, "--client-key", "FILE", connection.key, parse_credentials_path,
-               "PEM file with the key of --client-cert\n[CAIRN_CLIENT_KEY, default the same file]");
-    add_option(command, "--token-file", "FILE", connection.token_file, parse_credentials_path,
-               "File with the access token. The environment variable CAIRN_TOKEN\n"
-               "can contain the token itself");
-    const auto parse_user =
-        [&connection](const std::string& text) -> server::Expected<std::string> {
-        const std::size_t colon = text.find(':');
-        if (colon == 0 || text.empty() || !fsm::is_valid_utf8(text)) {
-            return server::parse_error("must be NAME or NAME:PASSWORD, in UTF-8");
-        }
-        connection.password = colon == std::string::npos ? "" : text.substr(colon + 1);
-        return server::Expected<std::string>(text.substr(0, colon));
-    };
-    add_option(command, "--user", "NAME", connection.user, parse_user,
-               "Sign in as this user instead. The password comes from the variable\n"
-               "CAIRN_PASSWORD, or the terminal. NAME:PASSWORD also works, but\n"
-               "everybody on the machine can read it while the command starts");
-    if (chooses_store) {
-        add_option(command, "--store", "STORE-NAME", connection.store, parse_store_name,
-                   "Store to use\n[CAIRN_STORE, default that of the token, or the default store]");
-    }
-}
-
-std::optional<std::string> resolve_connection(CLI::App& command,
-                                              const server::Environment& environment,
-                                              Connection& connection, bool writes) {
+std::optional<std::string> resolve_settings(CLI::App& command,
+                                            const server::Environment& environment,
+                                            Connection& connection, bool writes) {
     if (const std::optional<ParentConnection> parent = find_parent(environment);
         parent && !names_other_cluster(command, *parent, connection)) {
         apply_variables(command, parent->variables, connection);
@@ -263,6 +245,65 @@ std::optional<std::string> resolve_connection(CLI::App& command,
         connection.ignored_variable = ignored_credentials(environment, connection);
     }
     return check_ignored_variable(connection, writes);
+}
+
+}  // namespace
+
+void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store) {
+    add_option(command, "--context", "CONTEXT", connection.context, parse_context_name,
+               "Saved nodes and credentials to use; see cairn context\n[CAIRN_CONTEXT]");
+    server::add_list(
+        command, "--endpoint", "HOST:PORT", connection.endpoints,
+        [&connection](const std::string& text) { return connection.parse_endpoint(text); },
+        "Node to use. Repeat the option or separate nodes with commas: if\n"
+        "one can't respond, the next is tried. Write https:// before a node\n"
+        "that uses TLS\n"
+        "[CAIRN_ENDPOINT, default 127.0.0.1:8080]");
+    add_option(command, "--ca", "FILE", connection.ca, parse_credentials_path,
+               "PEM file with the CAs to trust for https:// nodes\n"
+               "[CAIRN_CA, default those of this machine]");
+    add_option(command, "--client-cert", "FILE", connection.certificate, parse_credentials_path,
+               "PEM file with a client certificate for https:// nodes\n[CAIRN_CLIENT_CERT]");
+    add_option(command, "--client-key", "FILE", connection.key, parse_credentials_path,
+               "PEM file with the key of --client-cert\n[CAIRN_CLIENT_KEY, default the same file]");
+    add_option(command, "--token-file", "FILE", connection.token_file, parse_credentials_path,
+               "File with the access token or a JWT, read again when it changes.\n"
+               "The environment variable CAIRN_TOKEN can contain the token itself\n"
+               "[CAIRN_TOKEN_FILE]");
+    const auto parse_audience = [](const std::string& text) {
+        return checked_text(text, !text.empty(), "an audience");
+    };
+    add_option(command, "--github-audience", "AUDIENCE", connection.github_audience, parse_audience,
+               "In GitHub Actions: use the job's JWT for this audience as the token\n"
+               "[CAIRN_GITHUB_AUDIENCE]");
+    const auto parse_user =
+        [&connection](const std::string& text) -> server::Expected<std::string> {
+        const std::size_t colon = text.find(':');
+        if (colon == 0 || text.empty() || !fsm::is_valid_utf8(text)) {
+            return server::parse_error("must be NAME or NAME:PASSWORD, in UTF-8");
+        }
+        connection.password = colon == std::string::npos ? "" : text.substr(colon + 1);
+        return server::Expected<std::string>(text.substr(0, colon));
+    };
+    add_option(command, "--user", "NAME", connection.user, parse_user,
+               "Sign in as this user instead. The password comes from the variable\n"
+               "CAIRN_PASSWORD, or the terminal. NAME:PASSWORD also works, but\n"
+               "everybody on the machine can read it while the command starts");
+    if (chooses_store) {
+        add_option(command, "--store", "STORE-NAME", connection.store, parse_store_name,
+                   "Store to use\n[CAIRN_STORE, default that of the token, or the default store]");
+    }
+}
+
+std::optional<std::string> resolve_connection(CLI::App& command,
+                                              const server::Environment& environment,
+                                              Connection& connection, bool writes) {
+    std::optional<std::string> warning = resolve_settings(command, environment, connection, writes);
+    if (!connection.has_token()) {
+        connection.token_file = find_login(logins_folder(environment), connection);
+        connection.is_login = !connection.token_file.empty();
+    }
+    return warning;
 }
 
 Connection connection_of_context(const std::string& name, const server::Environment& environment) {

@@ -10,8 +10,8 @@ namespace cairn::client {
 
 // These options take a value, and choose the cluster, the store or the credentials.
 inline constexpr const char* connection_options[] = {
-    "--context",    "--endpoint",   "--ca",   "--client-cert",
-    "--client-key", "--token-file", "--user", "--store"};
+    "--context",    "--endpoint",        "--ca",   "--client-cert", "--client-key",
+    "--token-file", "--github-audience", "--user", "--store"};
 
 void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store);
 

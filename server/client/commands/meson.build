@@ -31,6 +31,7 @@ command_files = [
   'certificate',
   'store',
   'context',
+  'login',
   'whoami',
   'kubernetes',
   'completion',

@@ -1,6 +1,11 @@
-// `cairn token create`, `list` and `revoke`.
+// `cairn token create`, `list`, `update` and `revoke`.
 #include <algorithm>
+#include <cstdint>
 #include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
 
 #include <spdlog/fmt/fmt.h>
 
@@ -55,22 +60,55 @@ class CreateTokenCommand final : public RequestCommand<CreateToken> {
                    "on nodes with --client-ca");
         add_option(app, "--ttl", "DURATION", request_.ttl, parse_ttl,
                    "Expire the token after this time, such as 12h or 90d\n[default never]");
+        const auto parse_issuer = [](const std::string& text) {
+            return checked_text(text, !text.empty(), "the name of an issuer");
+        };
+        add_option(app, "--issuer", "ISSUER", request_.issuer, parse_issuer,
+                   "Create no secret, but give the rights to each identity of this\n"
+                   "issuer that has all claims of --claim")
+            .excludes("--certificate");
+        add_repeated(app, "--claim", "NAME=VALUE", claims_,
+                     "A claim that the identity must have, such as groups=ops. The NAME\n"
+                     "of a nested claim is a JSON pointer. Can be repeated");
     }
 
     void check(const CLI::App& /*app*/) override {
         reject_if(!request_.admin && !request_.backup && request_.readable.empty() &&
                       request_.writable.empty(),
                   "the token would allow nothing; add --read, --write, --backup or --admin");
+        reject_if(request_.issuer.empty() != claims_.empty(),
+                  "--issuer and --claim need each other; give both");
+        for (const std::string& claim : claims_) {
+            const std::size_t equals = claim.find('=');
+            if (equals == 0 || equals == std::string::npos || !fsm::is_valid_utf8(claim)) {
+                throw CLI::ValidationError("--claim",
+                                           server::in_quotes(claim) + " is not NAME=VALUE");
+            }
+            if (!request_.claims.emplace(claim.substr(0, equals), claim.substr(equals + 1))
+                     .second) {
+                throw CLI::ValidationError("--claim",
+                                           server::in_quotes(claim.substr(0, equals)) +
+                                               " is given twice; create a token for each value");
+            }
+        }
     }
 
     int run(Session& session) override {
-        make_new_output_private();
+        if (request_.issuer.empty()) {
+            make_new_output_private();
+        }
         auto [asked, token] = call(session.endpoints, request_);
-        if (asked.reply.status == 409 && !request_.admin && request_.common_name.empty()) {
+        if (asked.reply.status == 409 && !request_.admin && request_.common_name.empty() &&
+            request_.issuer.empty()) {
             asked.verdict.reason += " To create an administrator's token, use --admin.";
         }
-        return report_response(session, asked, token.secret + "\n");
+        return report_response(session, asked,
+                               request_.issuer.empty()
+                                   ? token.secret + "\n"
+                                   : "created token " + server::printable(token.id) + "\n");
     }
+
+    std::vector<std::string> claims_;
 };
 
 // Adds "last_used" to the tokens that a node remembers. Complains about nodes that didn't say.
@@ -111,6 +149,36 @@ class ListTokensCommand final : public RequestCommand<ListTokens> {
     }
 };
 
+bool is_token_id(const std::string& text) {
+    return text.size() == 16 && text.find_first_not_of("0123456789abcdef") == std::string::npos;
+}
+
+// Returns the entry of the list with this id or name. `verb` completes "so none was".
+Json find_token(Session& session, const std::string& wanted, const char* verb) {
+    const auto list = call_or_throw(session, ListTokens());
+    Json ids = Json::array();
+    Json found;
+    for (const Json& token : list->tokens) {
+        if (string_of(token, is_token_id(wanted) ? "id" : "name") == wanted) {
+            ids.push_back(string_of(token, "id"));
+            found = token;
+        }
+    }
+    if (ids.empty()) {
+        throw Failure(
+            "no token has the name or id " + server::in_quotes(wanted) + "; see cairn token list",
+            exit_not_found);
+    }
+    if (ids.size() > 1) {
+        throw Failure(fmt::format("{} tokens are named {}, so none was {}; use an id: {}",
+                                  ids.size(), server::in_quotes(wanted), verb, comma_list(ids)));
+    }
+    if (!is_token_id(string_of(found, "id"))) {
+        throw foreign_answer(list.asked);
+    }
+    return found;
+}
+
 class RevokeTokenCommand final : public RequestCommand<RevokeToken> {
     void add_flags(CLI::App& app) override {
         add_option(app, "ID", "", request_.id, parse_token_name,
@@ -119,56 +187,155 @@ class RevokeTokenCommand final : public RequestCommand<RevokeToken> {
     }
 
     std::optional<CurlRequest> curl_request() const override {
-        return is_id() ? RequestCommand::curl_request() : std::nullopt;
+        return is_token_id(request_.id) ? RequestCommand::curl_request() : std::nullopt;
     }
 
     int run(Session& session) override {
-        if (!is_id()) {
-            look_up_name(session);
+        if (!is_token_id(request_.id)) {
+            request_.id = string_of(find_token(session, request_.id, "revoked"), "id");
         }
         const auto token = call(session.endpoints, request_);
         return report_response(session, token.asked,
                                "revoked token " + server::printable(token->id) + "\n");
     }
+};
 
-    bool is_id() const {
-        return request_.id.size() == 16 &&
-               request_.id.find_first_not_of("0123456789abcdef") == std::string::npos;
+// Returns 0 unless all write grants have the same limit.
+std::uint64_t shared_write_limit(const Json& grants) {
+    std::set<std::uint64_t> limits;
+    for (const Json& grant : grants) {
+        if (string_of(grant, "access") == "write") {
+            limits.insert(number_of(grant, "max_bytes"));
+        }
+    }
+    return limits.size() == 1 ? *limits.begin() : 0;
+}
+
+// Returns false if there was none. A token can have a read and a write grant for one prefix.
+bool erase_prefix_grants(Json& grants, const std::string& prefix) {
+    return std::erase_if(grants.get_ref<Json::array_t&>(), [&](const Json& grant) {
+               return bytes_of(grant, "prefix") == prefix;
+           }) > 0;
+}
+
+class UpdateTokenCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_details(app,
+                    "The secret stays, and so does everything that no option names:\n"
+                    "  cairn token update shop --read shared/ --remove old/\n\n");
+        add_option(app, "ID", "", token_, parse_token_name,
+                   "Id of the token, from the list, or its name if that is unique")
+            .required();
+        add_repeated(app, "--read", "PREFIX", readable_,
+                     "Allow reading names that start with PREFIX. This replaces a\n"
+                     "--write for the same PREFIX. Can be repeated");
+        add_repeated(app, "--write", "PREFIX", writable_, "Also allow changing them, as above");
+        add_repeated(app, "--remove", "PREFIX", removed_,
+                     "Remove the grant for exactly this PREFIX. Can be repeated");
+        add_option(app, "--max-bytes", "SIZE", max_bytes_, parse_quota,
+                   "New limit for each write prefix, such as 50MB, or none");
+        const auto parse_new_ttl = [](const std::string& text) {
+            return text == "never" ? any_text("") : parse_ttl(text);
+        };
+        add_option(app, "--ttl", "DURATION", ttl_, parse_new_ttl,
+                   "Expire the token after this time from now, such as 90d, or never");
     }
 
-    // Replaces the name in the request by the id.
-    void look_up_name(Session& session) {
-        const auto list = call_or_throw(session, ListTokens());
-        Json ids = Json::array();
-        for (const Json& token : list->tokens) {
-            if (string_of(token, "name") == request_.id) {
-                ids.push_back(string_of(token, "id"));
+    void check(const CLI::App& app) override {
+        request_.max_bytes =
+            app.count("--max-bytes") > 0 ? std::optional(max_bytes_) : std::nullopt;
+        request_.ttl = app.count("--ttl") > 0 ? std::optional(ttl_) : std::nullopt;
+        reject_if(!changes_grants() && !request_.max_bytes && !request_.ttl,
+                  "nothing would change; add --read, --write, --remove, --max-bytes or --ttl");
+        std::set<std::string> named;
+        for (const auto* prefixes : {&readable_, &writable_, &removed_}) {
+            for (const std::string& prefix : *prefixes) {
+                if (!named.insert(prefix).second) {
+                    throw CLI::ValidationError("the prefix " + server::in_quotes(prefix) +
+                                               " is given twice; give it to only one option");
+                }
             }
         }
-        if (ids.empty()) {
-            throw Failure("no token has the name or id " + server::in_quotes(request_.id) +
-                              "; see cairn token list",
-                          exit_not_found);
-        }
-        if (ids.size() > 1) {
-            throw Failure(fmt::format("{} tokens are named {}, so none was revoked; use an id: {}",
-                                      ids.size(), server::in_quotes(request_.id), comma_list(ids)));
-        }
-        request_.id = ids.front();
-        if (!is_id()) {
-            throw foreign_answer(list.asked);
+    }
+
+    bool writes() const override { return true; }
+
+    // Each 412 means that another update has succeeded, so the next attempt starts from its result.
+    int run(Session& session) override {
+        constexpr int attempts_max = 30;
+        for (int attempt = 1;; ++attempt) {
+            const Json token = find_token(session, token_, "changed");
+            token_ = request_.id = string_of(token, "id");
+            request_.prev_revision = number_of(token, "revision");
+            request_.grants = changes_grants() ? changed_grants(token) : Json();
+            const auto updated = call(session.endpoints, request_);
+            if (updated.asked.reply.status != 412 || attempt == attempts_max) {
+                const std::string expire = shown(updated->all, "expire");
+                return report_response(session, updated.asked,
+                                       "updated token " + token_ + ": " +
+                                           access_text(updated->all) +
+                                           (expire.empty() ? "" : "; expires " + expire) + "\n");
+            }
         }
     }
+
+    bool changes_grants() const {
+        return !readable_.empty() || !writable_.empty() || !removed_.empty();
+    }
+
+    Json changed_grants(const Json& token) const {
+        const Json& old = member_of(token, "grants");
+        Json grants = old.is_array() ? old : Json::array();
+        for (const std::string& prefix : removed_) {
+            if (!erase_prefix_grants(grants, prefix)) {
+                throw Failure("--remove: the token has no grant for " + server::in_quotes(prefix) +
+                                  "; it has " + access_text(token),
+                              exit_not_found);
+            }
+        }
+        for (const std::string& prefix : readable_) {
+            erase_prefix_grants(grants, prefix);
+            grants.emplace_back(with_bytes("prefix", prefix))["access"] = "read";
+        }
+        for (const std::string& prefix : writable_) {
+            if (std::ranges::any_of(old, [&](const Json& grant) {
+                    return bytes_of(grant, "prefix") == prefix &&
+                           string_of(grant, "access") == "write";
+                })) {
+                continue;
+            }
+            erase_prefix_grants(grants, prefix);
+            grants.emplace_back(with_bytes("prefix", prefix))["access"] = "write";
+            // `token create --max-bytes` limits every prefix, so a new one must not escape that.
+            if (const std::uint64_t limit = shared_write_limit(old); limit != 0) {
+                grants.back()["max_bytes"] = limit;
+            }
+        }
+        if (grants.empty()) {
+            throw Failure("the token would allow nothing; use cairn token revoke");
+        }
+        return grants;
+    }
+
+    std::string token_;
+    std::vector<std::string> readable_;
+    std::vector<std::string> writable_;
+    std::vector<std::string> removed_;
+    std::uint64_t max_bytes_ = 0;
+    std::string ttl_;
+    UpdateToken request_;
 };
 
 }  // namespace
 
 void add_token_commands(CommandSet& commands) {
     CLI::App& token =
-        commands.add_parent("Cluster", "token", "Create, list or revoke access tokens");
+        commands.add_parent("Cluster", "token", "Create, list, update or revoke access tokens");
     commands.add<CreateTokenCommand>(token, "create",
                                      "Create an access token and print it, this once");
     commands.add<ListTokensCommand>(token, "list", "List the access tokens, without their secrets");
+    commands.add<UpdateTokenCommand>(token, "update",
+                                     "Change the rights or expiry of an access token");
     commands.add<RevokeTokenCommand>(token, "revoke", "Revoke an access token");
 }
 

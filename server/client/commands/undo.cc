@@ -43,7 +43,7 @@ class UndoCommand final : public ClusterCommand {
                      "Take back the newest write, with tokens your own. With a folder or\na name "
                      "instead of INDEX, the newest one there");
         add_option(app, "--by", "TOKEN_NAME", author_, parse_token_name,
-                   "Take back the newest write of this token instead")
+                   "Take back the newest write of this token or identity instead")
             .needs("--last");
         app.add_flag("--skip-conflicts", skips_conflicts_,
                      "Leave out the names that have changed since, and take back the rest");

@@ -12,17 +12,27 @@ namespace {
 std::string identity_text(const Json& identity) {
     const Json& token = member_of(identity, "token");
     const std::string expire = shown(token, "expire");
-    return table({{"context", identity["context"].is_null() ? "none" : shown(identity, "context")},
-                  {"endpoint", shown(identity, "endpoint")},
-                  {"cluster", cluster_label(identity)},
-                  {"store", shown(identity, "store")},
-                  {token.contains("roles") ? "user" : "token",
-                   token.is_null() ? "none"
-                                   : shown(token, "name") + ", id " + shown(token, "id") +
-                                         (expire.empty() ? "" : ", expires " + expire)},
-                  {"access", token.is_null() ? "everything, because no token is required"
-                             : member_of(token, "grants").empty() ? "nothing"
-                                                                  : access_text(token)}});
+    Rows rows{{"context", identity["context"].is_null() ? "none" : shown(identity, "context")},
+              {"endpoint", shown(identity, "endpoint")},
+              {"cluster", cluster_label(identity)},
+              {"store", shown(identity, "store")},
+              {token.contains("roles")    ? "user"
+               : token.contains("issuer") ? "identity"
+                                          : "token",
+               token.is_null() ? "none"
+                               : shown(token, "name") +
+                                     (token.contains("id") ? ", id " + shown(token, "id") : "") +
+                                     (expire.empty() ? "" : ", expires " + expire)},
+              {"access", token.is_null() ? "everything, because no token is required"
+                         : member_of(token, "grants").empty() ? "nothing"
+                                                              : access_text(token)}};
+    if (token.contains("matches")) {
+        rows.push_back({"tokens", or_dash(comma_list(member_of(token, "matches")))});
+    }
+    if (identity.contains("by") && string_of(identity, "by") != string_of(token, "name")) {
+        rows.push_back({"author", shown(identity, "by")});
+    }
+    return table(rows);
 }
 
 class WhoamiCommand final : public RequestCommand<GetIdentity> {

@@ -177,6 +177,8 @@ bool TransactionFeed::publish(ValueBatch batch, const std::stop_token& stop) {
 void TransactionFeed::follow(const std::string& prefix, Endpoints endpoints, Patience patience) {
     bool is_first = true;
     bool is_lost = false;
+    std::string reported;
+    Endpoints::Clock::time_point reported_at;
     BatchReader reader(prefix, endpoints, [&](ValueBatch batch) {
         if (std::exchange(is_lost, false)) {
             complain("following changes again");
@@ -198,13 +200,20 @@ void TransactionFeed::follow(const std::string& prefix, Endpoints endpoints, Pat
             wake_();
             return;
         }
+        // A refusal needs somebody to act, so an earlier message about an outage isn't enough.
+        const bool is_due = !is_lost ||
+                            (!asked.verdict.again && asked.verdict.reason != reported) ||
+                            Endpoints::Clock::now() >= reported_at + std::chrono::minutes(1);
         // `endpoints` has already reported a suspension.
-        if (problem_reason(asked.reply) != Reason::store_suspended &&
-            !std::exchange(is_lost, true)) {
+        if (problem_reason(asked.reply) != Reason::store_suspended && is_due) {
+            is_lost = true;
+            reported = asked.verdict.reason;
+            reported_at = Endpoints::Clock::now();
             complain("can't follow changes, and will keep trying: " + asked.verdict.reason);
         }
         // A node that refuses the token responds at once.
-        (void)endpoints.pause(std::chrono::seconds(asked.verdict.again ? 1 : 10));
+        const bool may_recover = asked.verdict.again || endpoints.client().has_token_source();
+        (void)endpoints.pause(std::chrono::seconds(may_recover ? 1 : 10));
     }
 }
 

@@ -34,7 +34,7 @@ class TransactionFeed {
  public:
     enum class Patience : std::uint8_t {
         timeout,    // it ends if a node refuses it, or if none can continue for the timeout
-        unlimited,  // once it has had values, it reports that on standard error and keeps trying
+        unlimited,  // once it has had values, it keeps trying, and reports that every minute
     };
 
     // `wake` is called on the other thread when take() or failure() has something new.

@@ -27,6 +27,9 @@ struct Connection {
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
     bool has_timeout = false;                   // the user has set `timeout`
 
+    std::string github_audience = {};  // if not empty, the token is the job's JWT for this audience
+    bool is_login = false;             // `token_file` is that of `cairn login`
+
     // A variable with other credentials that the context has overruled; empty: none.
     std::string ignored_variable;
 
@@ -39,10 +42,12 @@ struct Connection {
     // Reads the token's file. The error names the option that is wrong.
     server::Expected<server::HttpAccess> access() const;
 
-    // The credentials of a context go only to its endpoints, and not to other members.
-    bool is_confined() const { return !context.empty() && has_credentials(); }
-    bool has_credentials() const {
-        return !token.empty() || !token_file.empty() || !certificate.empty() || !user.empty();
+    // The credentials of a context or a sign-in go only to its endpoints, not to other members.
+    bool is_confined() const { return is_login || (!context.empty() && has_credentials()); }
+    bool has_credentials() const { return has_token() || !certificate.empty(); }
+    // Whether requests will have a token, from any source.
+    bool has_token() const {
+        return !token.empty() || !token_file.empty() || !user.empty() || !github_audience.empty();
     }
 };
 

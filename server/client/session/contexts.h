@@ -19,7 +19,9 @@ struct SavedContext {
     std::string key;
     std::string token_file;
     std::string store;
-    std::string user = {};  // only from a parent command; it is never saved
+    // These come only from a parent command, and are never saved.
+    std::string user = {};
+    std::string github_audience = {};
 };
 
 struct Contexts {

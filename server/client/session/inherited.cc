@@ -9,9 +9,10 @@
 namespace cairn::client {
 namespace {
 
-constexpr const char* weighed_variables[] = {"CAIRN_CONTEXT",     "CAIRN_ENDPOINT",   "CAIRN_CA",
-                                             "CAIRN_CLIENT_CERT", "CAIRN_CLIENT_KEY", "CAIRN_STORE",
-                                             "CAIRN_TOKEN"};
+constexpr const char* weighed_variables[] = {
+    "CAIRN_CONTEXT",     "CAIRN_ENDPOINT",   "CAIRN_CA",
+    "CAIRN_CLIENT_CERT", "CAIRN_CLIENT_KEY", "CAIRN_STORE",
+    "CAIRN_TOKEN",       "CAIRN_TOKEN_FILE", "CAIRN_GITHUB_AUDIENCE"};
 
 std::string digest_of_variable(const server::Environment& environment, const char* name) {
     return server::token_hash(server::variable_text(environment, name)).substr(0, 8);
@@ -49,8 +50,11 @@ void pass_on_connection(const Connection& connection) {
     set_bytes(json, "ca", lasting_path(connection.ca));
     set_bytes(json, "certificate", lasting_path(connection.certificate));
     set_bytes(json, "key", lasting_path(connection.key));
-    set_bytes(json, "token_file", lasting_path(connection.token_file));
+    set_bytes(json, "github_audience", connection.github_audience);
+    // The child finds a sign-in itself, and thus knows which endpoints may get it.
+    set_bytes(json, "token_file", connection.is_login ? "" : lasting_path(connection.token_file));
     const bool uses_token_variable = !connection.token.empty() && connection.user.empty() &&
+                                     connection.github_audience.empty() &&
                                      lasting_path(connection.token_file).empty();
     const server::Environment environment = server::process_environment();
     for (const std::string name : weighed_variables) {
@@ -75,7 +79,8 @@ std::optional<ParentConnection> find_parent(const server::Environment& environme
                              .key = name_of(json, "key"),
                              .token_file = name_of(json, "token_file"),
                              .store = string_of(json, "store"),
-                             .user = string_of(json, "user")},
+                             .user = string_of(json, "user"),
+                             .github_audience = name_of(json, "github_audience")},
                             environment};
     for (const Json& endpoint : member_of(json, "endpoints")) {
         if (endpoint.is_string() && server::parse_endpoint(endpoint.get<std::string>())) {

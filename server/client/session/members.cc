@@ -99,6 +99,8 @@ MemberReports survey_members(Session& session, const Json& cluster, const server
         if (!survey.reports.contains(node)) {
             survey.failures[node] =
                 reply.valid() ? node_failure(reply.get())
+                : session.connection.is_login && session.connection.context.empty()
+                    ? NodeFailure{"it is not an endpoint of the sign-in", exit_usage}
                 : session.connection.is_confined()
                     ? NodeFailure{"it is not an endpoint of the context", exit_usage}
                     : NodeFailure{"it has no usable address; add it to --endpoint"};

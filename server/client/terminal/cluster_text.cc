@@ -247,6 +247,17 @@ std::string access_text(const Json& token) {
     if (const std::string common_name = string_of(token, "certificate"); !common_name.empty()) {
         access += "; certificate " + server::in_quotes(common_name, common_name.size());
     }
+    if (const Json& claims = member_of(token, "claims"); claims.is_object()) {
+        access += "; for " + shown(token, "issuer") + " with";
+        for (const auto& claim : claims.items()) {
+            const std::string value = string_of(claims, claim.key().c_str());
+            access +=
+                " " + server::printable(claim.key()) + "=" + server::in_quotes(value, value.size());
+        }
+    }
+    if (member_of(token, "signed_in") == true) {
+        access += access.empty() ? "nothing; signed in" : "; signed in";
+    }
     return access;
 }
 

@@ -47,7 +47,7 @@ def test_commands_warn_only_of_variables_that_look_like_theirs():
     for variable, advice in (
             ("CAIRN_ENDPOINTS", "did you mean CAIRN_ENDPOINT?"),
             ("CAIRN_TOEKN", "did you mean CAIRN_TOKEN?"), ("CAIRN_CACERT", "did you mean CAIRN_CA?"),
-            ("CAIRN_TOKEN_FILE", "use --token-file")):
+            ("CAIRN_TIMEOUT", "use --timeout")):
         result = run("get", "a", "--curl", environment={variable: "x"})
         assert result.returncode == 0 and result.stderr == f"cairn: ignoring the unknown variable {variable}; {advice}\n"
     of_scripts = ("CAIRN_VERSION", "CAIRN_CI", "CAIRN_LOCK_INDEX", "CAIRN_DATA_DIR", "CAIRN_CA_OLD", "CAIRN_CA",
@@ -70,7 +70,7 @@ def test_tokens_as_people_save_them(make_cluster, directory):
     node.start("--admin-token-file", str(path))
     cluster.wait_ready()
     for text, cause in (("\n", "is empty"), (f"{token}\n{token}", "several words or lines"), ("short", "has 5 characters"),
-                        (f'"{token}"', "another character at position 1"), (token * 200, "large file")):
+                        (f'"{token}"', "another character at position 1"), (token * 2000, "large file")):
         path.write_text(text)
         result = run("status", *at(node), "--token-file", path)
         refused(result, path, cause)
