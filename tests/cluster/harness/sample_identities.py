@@ -24,12 +24,17 @@ def claims_for(place: str) -> Json:
     return {"sub": place, "groups": ["all", place], "kubernetes.io": {"namespace": "shop"}}
 
 
+def in_backup(sample: Json) -> Json:
+    """A backup leaves out sign-ins, as it does sessions."""
+    return {**sample, "person": None, "tokens": [token for token in sample["tokens"] if "signed_in" not in token]}
+
+
 def check(node: harness.Node, sample: Json, store: str | None = None, issuer: StandInIssuer | None = None) -> None:
     """Without `issuer`, the node need not trust one."""
     listed = tokens(holder(node, node.cluster.token, store))
     assert [listed.get(token["id"]) for token in sample["tokens"]] == sample["tokens"], (listed, sample["tokens"])
     assert rights(whoami(holder(node, sample["updated"]))["token"]) == ["write updated/"]
     if issuer:
-        for token in (sample["person"], issuer.sign(claims_for(sample["place"]))):
+        for token in filter(None, (sample["person"], issuer.sign(claims_for(sample["place"])))):
             identity = whoami(holder(node, token, store))
             assert (identity["by"], rights(identity["token"])) == (f"ci:{sample['place']}", ["write bound/"]), identity

@@ -1,4 +1,5 @@
 """Which JWTs a node accepts, and how it gets their keys."""
+import functools
 import hashlib
 import hmac
 import json
@@ -127,9 +128,11 @@ def test_unknown_keys_cause_few_fetches(make_cluster: MakeCluster, directory: st
     with trusting(make_cluster, directory) as site:
         site.bind({"sub": "job"}, "read ")
         key, before, began = Key("ES256"), site.issuer.fetches.total(), time.monotonic()
-        for number in range(200):
-            jwt = site.issuer.sign(header={"kid": f"unknown-{number}"}, key=key)
-            assert from_own_address(site.node, jwt, number).get("a").status in (401, 429, 503)
+        clients = [from_own_address(site.node, site.issuer.sign(header={"kid": f"unknown-{number}"}, key=key), number)
+                   for number in range(100)]
+        flood = [harness.in_background(functools.partial(client.get, "a")) for client in clients]  # each waits for a fetch
+        expect(site.job().get("a"), 404)
+        assert {finish().status for finish in flood} <= {401, 429, 503}
         assert site.issuer.fetches.total() - before <= 10 + time.monotonic() - began, site.issuer.fetches
         site.issuer.stop()
         assert holder(site.node, site.issuer.sign(key=key)).get("a").status in (401, 503)
@@ -144,10 +147,11 @@ def test_an_issuer_that_hangs_delays_nobody_else(make_cluster: MakeCluster, dire
         create(site.admin, "late", "read ", issuer="a", claims={"sub": "job"})
         waiting = harness.in_background(lambda: holder(site.node, hanging.sign()).get("a", "?timeout=1s"))
         began = time.monotonic()
-        issuer.rotate()
         expect(site.job().put("a", ""), 201)
         expect(site.admin.put("b", ""), 201)
         assert time.monotonic() - began < 1 * harness.slowness
+        issuer.rotate()
+        expect(site.job().get("a"), 200)
         assert waiting().status in (503, 504)
         site.node.terminate(5)
 

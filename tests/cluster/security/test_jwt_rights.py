@@ -75,7 +75,7 @@ def test_invalid_bindings(make_cluster: MakeCluster, directory: str) -> None:
     with trusting(make_cluster, directory) as site:
         valid = {"name": "a", "issuer": "ci", "claims": {"a": "b"}, "grants": grants("read ")}
         for change in ({"issuer": None}, {"issuer": "unknown"}, {"issuer": ""}, {"claims": None}, {"claims": {}},
-                       {"claims": {"a": 1}}, {"claims": {"a": ["b"]}}, {"claims": {"": "b"}}, {"claims": "a=b"},
+                       {"claims": {"a": None}}, {"claims": {"a": ["b"]}}, {"claims": {"": "b"}}, {"claims": "a=b"},
                        {"claims": {str(number): "b" for number in range(9)}}, {"certificate": "a"}, {"name": "ci:job"},
                        {"name": "ci:job", "issuer": None, "claims": None}):
             body = {key: value for key, value in {**valid, **change}.items() if value is not None}
@@ -83,6 +83,8 @@ def test_invalid_bindings(make_cluster: MakeCluster, directory: str) -> None:
         with etcd.client(site.node) as client:
             assert etcd.error_of(client.call, "UserAdd", name="ci:job", password="a password").code == etcd.INVALID_ARGUMENT
         (own,) = tokens(site.admin).values()
+        numeric = site.bind({"id": 456}, "read ")
+        assert tokens(site.admin)[numeric["id"]]["claims"] == {"id": "456"}
         site.bind({"sub": "job"}, "admin")
         expect(site.job().request("DELETE", f"/v1/tokens/{own['id']}"), 409)
         expect(update(site.job(), own, "read a"), 409)

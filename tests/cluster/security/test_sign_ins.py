@@ -173,7 +173,7 @@ def test_snapshots_the_log_and_backups_carry_the_tokens(make_cluster: MakeCluste
         for each in (cluster, restored.start()):
             wait_for_keys(each, site.issuer.sign())
             for node in each.nodes:
-                for sample in samples:
+                for sample in samples if each is cluster else map(sample_identities.in_backup, samples):
                     sample_identities.check(node, sample, issuer=site.issuer)
                 assert node.client().get("bound/a", "?details=true").json["by"] == "ci:log"
         check_digests(cluster)
@@ -186,7 +186,8 @@ def test_a_store_keeps_the_tokens_in_a_restore_and_a_move(make_cluster: MakeClus
             for cluster in (both.a, both.b):
                 wait_for_keys(cluster, issuer.sign())
             shop = stores.create(both.a, "shop")
-            sample, backup = sample_identities.write(shop.client(), issuer, "shop"), shop.backup()
+            sample = sample_identities.in_backup(sample_identities.write(shop.client(), issuer, "shop"))
+            backup = shop.backup()
             expect(stores.restore(stores.admin(both.a), "copy", backup), 201)
             job = issuer.sign(sample_identities.claims_for("shop"))
             expect(holder(both.a.nodes[0], job, "copy").get("bound/a"), 401)

@@ -199,7 +199,7 @@ def test_updates_and_identities_need_version_26(directory: str) -> None:
             before = tokens(admin)
             bound = {"name": "bound", "issuer": "ci", "claims": {"a": "b"}, "grants": grants("read a")}
             for response in (update(admin, token, "read b"), admin.request("POST", "/v1/tokens", bound)):
-                assert response.status >= 400 and "26" in response.json["detail"], response
+                assert response.status == 503 and "upgrade is finished" in response.json["detail"], response
             sign_in = holder(node, "").request("POST", "/v1/authenticate", issuer.authenticate_body("ci", {"a": "b"}))
             assert sign_in.status >= 400 and tokens(admin) == before, sign_in
         finally:
