@@ -26,7 +26,7 @@ TEST_CASE("issuers: the file has defaults, and paths start at its folder") {
         ca = "ca.pem"
     )",
                                            "/etc/cairn");
-    REQUIRE(issuers);
+    REQUIRE(issuers.has_value());
     REQUIRE(issuers->size() == 2);
     CHECK(issuers->front().name == "company");
     CHECK(issuers->front().audience == "cairn");
@@ -65,7 +65,7 @@ TEST_CASE("issuers: claims become names and texts") {
     const auto claims = flatten_claims(nlohmann::json::parse(R"({
         "n": 7, "on": true, "none": null, "groups": ["a", 2, ["b"], {"c": "d"}],
         "k.io": {"a/b": {"~": "x"}}, "/k.io/pod": "forged", "email": "ana@example.com"})"));
-    REQUIRE(claims);
+    REQUIRE(claims.has_value());
     CHECK(*claims == fsm::Claims{{"n", "7"},
                                  {"on", "true"},
                                  {"groups", "a"},
@@ -128,12 +128,12 @@ TEST_CASE("issuers: usable keys check signatures, and keep their objects") {
         "eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCJ9.eyJzdWIiOiJhIn0.bCG5NRFGdvxOad6i9hb701_CQ26"
         "EleB9TQ9eEaH8Su8EVjw51wK2n1bvRFrRg-rDXrvW72lV92ljtZ3z95k_kg"};
     const Expected<SigningKeys> keys = parse_key_set(set, {});
-    REQUIRE(keys);
+    REQUIRE(keys.has_value());
     REQUIRE(keys->size() == 2);
     CHECK(*parse_key_set(set, *keys) == *keys);
     for (std::string text : jwts) {
         const Expected<ParsedJwt> parsed = parse_jwt(text);
-        REQUIRE(parsed);
+        REQUIRE(parsed.has_value());
         REQUIRE(keys->front()->fits(*parsed) != keys->back()->fits(*parsed));
         const SigningKey& key = keys->front()->fits(*parsed) ? *keys->front() : *keys->back();
         CHECK(key.has_signed(text, parsed->algorithm));
