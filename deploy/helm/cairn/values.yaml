@@ -104,6 +104,19 @@ adminToken:
   # A secret with admin.token. By default, the chart creates one.
   existingSecret: ""
 
+# Lets the pods of this Kubernetes cluster use their service account tokens. See identities.md in the manual.
+clusterIssuer:
+  enabled: false
+  # For `cairn token create --issuer`.
+  name: kubernetes
+  # The `issuer` in `kubectl get --raw /.well-known/openid-configuration`.
+  # The default is https://kubernetes.default.svc.CLUSTER_DOMAIN, which most managed clusters don't use.
+  url: ""
+  # The audience that pods request. The default is the name of the Service with its namespace, as in cairn.shop.
+  audience: ""
+# Other issuers, with the keys of the file for --issuers. Mount the files that they name with extraVolumes.
+issuers: {}  # {github: {url: "https://token.actions.githubusercontent.com", audience: cairn-prod}}
+
 bucket:
   # A secret with rclone.conf. Without it, the backup stays on its volume.
   existingSecret: ""

@@ -5,6 +5,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import tomllib
 
 import conda_forge
 import manual
@@ -16,13 +17,16 @@ EXISTING = "tls.existingSecret=own-tls,adminToken.existingSecret=own-admin"
 EVERYTHING = ("backup.enabled=true,backup.tokenSecret=backup,bucket.existingSecret=bucket,tls.issuerRef.name=issuer,"
               "monitoring.serviceMonitor=true,monitoring.tokenSecret=metrics,monitoring.alerts=true,"
               "monitoring.labels.release=prometheus,extraHosts={cairn.example.com},env.CAIRN_SNAPSHOT_ENTRIES=2000000,"
-              "antiAffinity=preferred,storage.className=fast,nodeSelector.disk=ssd,monitoring.dashboard=true")
+              "antiAffinity=preferred,storage.className=fast,nodeSelector.disk=ssd,monitoring.dashboard=true,"
+              "clusterIssuer.enabled=true")
 WRONG = {
     "image=": "image is required", "restore.enabled=true": "requires bucket",
     "restore.enabled=true,bucket.existingSecret=b,restore.to=2001-01-01T00:00:00Z": "requires restore.tokens",
     "restore.enabled=true,backup.enabled=true,bucket.existingSecret=b": "must not change",
     "tls.existingSecret=a,tls.issuerRef.name=b": "either", "tls.perPod=true": "requires tls",
-    "monitoring.serviceMonitor=true": "requires monitoring", "env.CAIRN_ID=1": "the chart sets CAIRN_ID"}
+    "monitoring.serviceMonitor=true": "requires monitoring", "env.CAIRN_ID=1": "the chart sets CAIRN_ID",
+    "clusterIssuer.enabled=true,issuers.kubernetes.url=https://a,issuers.kubernetes.audience=a": "rename either",
+    "issuers.a.url=https://a,issuers.a.clientId=a": "clientId"}
 
 
 def helm(directory, *arguments, status=0):
@@ -127,6 +131,38 @@ def test_extra_hosts_can_be_ip_addresses(directory):
     names = subprocess.check_output(["openssl", "x509", "-noout", "-ext", "subjectAltName"], input=certificate).decode()
     assert "IP Address:127.0.0.1, IP Address:10.0.0.7, IP Address:2001:DB8:0:0:0:0:0:7" in names
     assert "DNS:10.0.0.7.example.com," in names and "DNS:10.0.0.7," not in names
+
+
+def test_issuers(directory):
+    def issuers_and_pod(values):
+        objects = render(directory, f"{EXISTING},{values}")
+        file = objects.get(("ConfigMap", "db-cairn-issuers"), {}).get("data", {}).get("issuers.toml", "")
+        return tomllib.loads(file), pods_among(objects)["db-cairn"]["spec"]
+
+    def sources(pod):
+        return pod["volumes"][0]["projected"]["sources"][2:]
+
+    variable = {"name": "CAIRN_ISSUERS", "value": "/etc/cairn/issuers.toml"}
+    issuers, pod = issuers_and_pod("replicas=3")
+    assert not issuers and not sources(pod) and variable not in pod["containers"][0]["env"]
+
+    company = "issuers.company.url=https://sso.example.com,issuers.company.client-id=cairn"
+    issuers, pod = issuers_and_pod(company + ",issuers.company.scopes={openid,groups}")
+    assert issuers == {"company": {"url": "https://sso.example.com", "client-id": "cairn", "scopes": ["openid", "groups"]}}
+    assert sources(pod) == [{"configMap": {"name": "db-cairn-issuers"}}] and variable in pod["containers"][0]["env"]
+    assert issuers_and_pod(company)[1] == pod, "a change of the file restarts the nodes"
+
+    issuers, pod = issuers_and_pod(company + ",clusterIssuer.enabled=true")
+    assert issuers.keys() == {"company", "kubernetes"} and issuers["kubernetes"] == {
+        "url": "https://kubernetes.default.svc.cluster.local", "audience": "db-cairn.shop",
+        "keys-url": "https://kubernetes.default.svc/openid/v1/jwks", "ca": "/etc/cairn/api-server.crt",
+        "keys-token-file": "/etc/cairn/api-server.token"}
+    assert sources(pod)[1:] == [
+        {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "api-server.crt"}]}},
+        {"serviceAccountToken": {"path": "api-server.token"}}]
+    issuers, _ = issuers_and_pod("clusterIssuer.enabled=true,clusterIssuer.name=pods,clusterIssuer.url=https://a.example,"
+                                 "clusterIssuer.audience=kv")
+    assert (issuers["pods"]["url"], issuers["pods"]["audience"]) == ("https://a.example", "kv")
 
 
 USUAL = """

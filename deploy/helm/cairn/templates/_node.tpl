@@ -21,6 +21,9 @@
 - {name: CAIRN_PEER_KEY, value: {{ $files }}.key}
 - {name: CAIRN_PEER_CA, value: /etc/cairn/ca.crt}
 - {name: CAIRN_ADMIN_TOKEN_FILE, value: /etc/cairn/admin.token}
+{{- if include "cairn.issuers" . }}
+- {name: CAIRN_ISSUERS, value: /etc/cairn/issuers.toml}
+{{- end }}
 {{- /* These two are for `kubectl exec`. */}}
 - {name: CAIRN_ENDPOINT, value: "https://$(HOST):8080"}
 - {name: CAIRN_CA, value: /etc/cairn/ca.crt}
@@ -142,6 +145,7 @@ spec:
           {{- if ne (include "cairn.tlsSecret" .) (include "cairn.adminSecret" .) }}
           - secret: {name: {{ include "cairn.adminSecret" . | quote }}, items: [{key: admin.token, path: admin.token}]}
           {{- end }}
+          {{- include "cairn.issuerSources" . | indent 10 }}
     {{- if .Values.restore.enabled }}
     {{- include "cairn.bucketVolumes" . | nindent 4 }}
     - {name: download, emptyDir: {}}
