@@ -3,7 +3,8 @@ import { existsSync, openSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const { connect } = await import(process.env.TABLE_MODULE);
-const cairn = connect(process.env.CAIRN_ENDPOINT.split(","), { store: process.env.CAIRN_STORE, timeout: "30s" });
+const { CAIRN_STORE: store, CAIRN_TOKEN_FILE: tokenFile } = process.env;
+const cairn = connect(process.env.CAIRN_ENDPOINT.split(","), { store, timeout: "30s", ...(tokenFile && { tokenFile }) });
 const printOutcome = (call) => call.then((result) => (result === null ? "missing" : "done"), () => "failed").then(console.log);
 const untilExists = async (file) => {
   while (!existsSync(file)) await sleep(10);

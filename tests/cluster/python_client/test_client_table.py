@@ -19,6 +19,7 @@ import time
 
 import cluster as harness
 import haproxy
+import issuers
 import stores
 from python_programs import SOURCE, eventually, needs_module, newest_python, urls
 from waiters import Queue
@@ -543,3 +544,139 @@ def lock_with_20_waiters(scene):
 @row(tier=harness.long)
 def lock_with_80_waiters(scene):
     check_log_entries(scene, 80)
+
+
+class TokenFile:
+    """Turns authentication on. `variables` make a client use this file."""
+
+    def __init__(self, scene):
+        self.scene, self.path = scene, pathlib.Path(scene.cluster.require_tokens().directory, "client.token")
+        self.variables, self.id = {"CAIRN_TOKEN_FILE": str(self.path)}, None
+        self.renew()
+
+    def write(self, token):
+        draft = self.path.with_suffix(".new")
+        draft.touch(0o600)
+        draft.write_text(token + "\n")
+        draft.replace(self.path)
+
+    def renew(self):
+        """Returns the id of the previous token."""
+        old, (token, self.id) = self.id, self.scene.cluster.create_token("write ")
+        self.write(token)
+        return old
+
+    def revoke(self, token_id):
+        stores.expect(self.scene.node.client().request("DELETE", f"/v1/tokens/{token_id}"), 200)
+
+
+@row()
+def token_file_without_a_token(scene):
+    empty = pathlib.Path(scene.cluster.directory, "empty")
+    empty.touch(0o600)
+    for path in (empty, empty.with_name("missing"), empty.parent):
+        program = scene.start("create", "a", CAIRN_TOKEN_FILE=str(path))
+        assert program.process.wait() != 0 and scene.node.client().get("a").status == 404, path
+        program.errors.seek(0)
+        assert str(path) in program.errors.read()
+
+
+@row()
+def token_replaced_before_a_401(scene):
+    def replace_and_forward(request):
+        if not statuses:
+            file.revoke(file.renew())
+        status, body = scene.forward(request)
+        statuses.append(status)
+        request.send_response_only(status)
+        request.send_header("Content-Type", "application/json" if status < 300 else "application/problem+json")
+        request.send_header("Content-Length", str(len(body)))
+        request.end_headers()
+        request.wfile.write(body)
+
+    file, statuses, scene.endpoints = TokenFile(scene), [], []
+    scene.add_first_node(replace_and_forward)
+    assert scene.start("txn", "a", **file.variables).output() == ["done"] and statuses == [401, 200], statuses
+    file.revoke(file.id)
+    assert scene.start("txn", "a", **file.variables).output() == ["failed"] and statuses == [401, 200, 401], statuses
+
+
+@row()
+def token_replaced_after_a_lost_response(scene):
+    """The new token doesn't share the idempotency keys of the old one."""
+    def apply_and_replace(request):
+        scene.forward(request)
+        file.renew()
+
+    file = TokenFile(scene)
+    scene.add_first_node(apply_and_replace)
+    assert scene.start("txn", "a", **file.variables).output() == ["done"]
+    assert len(scene.node.client().request("GET", "/v1/history/a").json["versions"]) == 1
+
+
+def check_nothing_is_missed(scene, file, replace):
+    """replace(write) ends the clients' token, and calls write() while they can't use it."""
+    def write():
+        names.append(f"app/{len(names)}")
+        client.put(names[-1], "1")
+
+    def has_all():
+        seen = [event["name"] for event in map(json.loads, events.lines) if event["type"] == "created"]
+        in_folder = ",".join(name.removeprefix("app/") for name in names)
+        return seen == names and all(folder.lines[-1:] == [in_folder] for folder in folders)
+
+    client, names = scene.node.client(), []
+    events = scene.start("events", "app/", client.put("start", "1").json["index"], **file.variables)
+    folders = [] if scene.command is command_line else [scene.start("folder", "app/", **file.variables)]
+    leader = scene.start("lead", "job", **file.variables)
+    write()
+    eventually(lambda: has_all() and leader.lines)
+    index = client.get("job").json["index"]
+    replace(write)
+    expire = client.get("job").json["expire"]
+    write()
+    eventually(has_all)
+    eventually(lambda: client.get("job").json["expire"] != expire)
+    assert (client.get("job").json["index"], leader.lines) == (index, ["leading"])
+
+
+@row()
+def token_replaced_under_streams_and_a_lock(scene):
+    def replace(write):
+        file.revoke(file.renew())
+        write()
+
+    check_nothing_is_missed(scene, file := TokenFile(scene), replace)
+
+
+@row()
+def token_file_that_is_repaired_late(scene):
+    file, client = TokenFile(scene), scene.node.client()
+    program = scene.start("events", "app/", client.put("start", "1").json["index"], **file.variables)
+    client.put("app/before", "1")
+    eventually(lambda: any("app/before" in line for line in program.lines))
+    file.write("")
+    file.revoke(file.id)
+    client.put("app/during", "1")
+    time.sleep(1.5)  # a node ends the stream within a second, and the client doesn't show its rejected attempt
+    file.renew()
+    assert [event["name"] for event in program.events_until("app/during")] == ["app/before", "app/during"]
+
+
+@row()
+def jwt_that_expires_under_streams_and_a_lock(scene):
+    def outlive(write):
+        file.write(issuer.sign())
+        write()
+        eventually(lambda: client.request("GET", "/v1/whoami", headers={"Authorization": f"Bearer {brief}"}).status == 401)
+        write()
+
+    issuer = scene.enter_context(issuers.StandInIssuer())
+    scene.node.terminate()
+    scene.cluster.options = ["--issuers", issuers.write_issuers(scene.cluster.directory, ci=issuer.settings())]
+    scene.cluster.start()
+    file, client = TokenFile(scene), scene.node.client()
+    rule = {"name": "jobs", "issuer": "ci", "claims": {"sub": "job"}, "grants": [{"access": "write", "prefix": ""}]}
+    stores.expect(client.request("POST", "/v1/tokens", rule), 201)
+    file.write(brief := issuer.sign({"groups": ["g" * 36] * 200}, ttl=2 + 2 * harness.slowness))
+    check_nothing_is_missed(scene, file, outlive)

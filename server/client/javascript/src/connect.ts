@@ -1,15 +1,16 @@
 // The whole client. The dashboard needs neither folders nor locks, and plans only later, so it loads only the base class.
-import { a_function, a_moment, a_name, a_string, check, checkedOptions } from "./arguments.js";
+import { a_function, a_moment, a_name, a_string, ArgumentError, check, checkedOptions } from "./arguments.js";
 import { BaseClient, type TransactionResult } from "./client.js";
 import { add, type Added, type AddOptions } from "./counters.js";
 import { FollowedFolder, type Folder, type OnChange } from "./folder.js";
 import { elect, lock, type ElectOptions, type HeldLock, type LockOptions, type Work } from "./lock.js";
 import { binaryOf } from "./names.js";
 import type { CallOptions, ConnectOptions } from "./nodes.js";
-import { call_rules, checkedDeleteOptions, checkedOperations, elect_rules, lock_rules, type DeleteOptions, type WriteOptions } from "./options.js";
+import { call_rules, checkedDeleteOptions, checkedOperations, connect_rules, elect_rules, lock_rules, type DeleteOptions, type WriteOptions } from "./options.js";
 import { checkedSettings, copy_rules, plan_rules, revert_rules, some_indexes, sync_rules } from "./plan_options.js";
 import { sendPlan, type CopyOptions, type Indexes, type Plan, type RevertOptions, type Settings, type SyncOptions, type UndoOptions } from "./plans.js";
 import type { Amount, Operation, TransactionOptions } from "./requests.js";
+import { tokenOfFile } from "./token_file.js";
 import type { Value } from "./values.js";
 
 export class Client extends BaseClient {
@@ -126,7 +127,15 @@ export class Client extends BaseClient {
   }
 }
 
+export interface ClientOptions extends ConnectOptions {
+  /** In Node.js: a file with the token, instead of `token`. The client follows its changes. */
+  tokenFile?: string | undefined;
+}
+
 /** `endpoints` are the addresses of all nodes, such as "http://10.0.0.1:8080". */
-export function connect(endpoints: string | readonly string[], options: ConnectOptions = {}): Client {
+export function connect(endpoints: string | readonly string[], given: ClientOptions = {}): Client {
+  const { tokenFile, ...options } = checkedOptions("connect()", given, { ...connect_rules, tokenFile: a_string });
+  if (tokenFile && options.token) throw new ArgumentError("connect() takes either token or tokenFile.");
+  if (tokenFile) options.token = tokenOfFile(tokenFile);
   return new Client(typeof endpoints === "string" ? [endpoints] : endpoints, options);
 }

@@ -1,4 +1,4 @@
-export { connect, type Client } from "./connect.js";
+export { connect, type Client, type ClientOptions } from "./connect.js";
 export { CairnError } from "./error.js";
 export { nameFromBytes, nameToBytes, toBytes } from "./values.js";
 export type { TokenSource } from "./attempt.js";

@@ -159,7 +159,9 @@ async function contend(campaign: Campaign, waiter: Waiter, sending: AbortSignal)
       const is_taken = hasStatus(error, 412);
       // If all candidates gave up, nobody would lead once there is room again.
       const needs_room = campaign.is_election && error instanceof CairnError && error.code === "QUOTA_EXCEEDED";
-      if (!is_taken && !needs_room && !maySucceedLater(error)) throw error;
+      // A call with an unknown outcome keeps its token, but the next call can have a new one.
+      const needs_token = hasStatus(error, 401) && error.outcome === "unknown";
+      if (!is_taken && !needs_room && !needs_token && !maySucceedLater(error)) throw error;
       // A candidate that has reached the cluster before waits for the repair of its certificates.
       if (isTlsFault(error) && !campaign.has_reached_cluster) throw error;
       campaign.has_reached_cluster ||= is_taken;

@@ -276,6 +276,12 @@ export class Nodes {
     const untrusted = new Set<string>();
     let attempt_ms = attemptTime(timeout_ms, this.count);
     let unknown = false;
+    let token: string | undefined;
+    // Each token has its own idempotency keys, so another token could apply the write a second time.
+    const tokens: TokenSource = async (refused) => {
+      if (unknown) return refused ? undefined : token;
+      return (token = await this.token(refused));
+    };
     let cause: CairnError | undefined;
     // Since the first attempt that may have been applied.
     let age = stopwatch();
@@ -289,7 +295,7 @@ export class Nodes {
       const patience = patienceFor(request, repeat, attempt_ms, left_ms);
       recordAttempt();
       const usual = { base, request: { ...request, headers }, left_ms, signal, ...patience };
-      const send = (exchange: Exchange) => this.exchange(exchange, read, unknown ? isTooLate : undefined);
+      const send = (exchange: Exchange) => this.exchange(exchange, read, tokens, unknown ? isTooLate : undefined);
       const reply = await (sender ? sender(usual, send) : send(usual));
       const { error } = reply;
       if (!error) return reply.json;
@@ -309,7 +315,7 @@ export class Nodes {
     }
   }
 
-  private async exchange(exchange: Exchange, read: Reader, isTooLate?: () => boolean): Promise<Reply> {
+  private async exchange(exchange: Exchange, read: Reader, source: TokenSource, isTooLate?: () => boolean): Promise<Reply> {
     const { base, request, node_ms, response_ms, signal } = exchange;
     const { method, path, headers, body } = request;
     const timeout = /^\/(v1|ofrep)\//.test(path) && !/[?&]timeout=/.test(path) ? `${node_ms}ms` : undefined;
@@ -330,7 +336,7 @@ export class Nodes {
       return { status, json: await read(response) };
     };
     try {
-      const tokens = limitedSource(this.token, attempt.signal, left_ms);
+      const tokens = limitedSource(source, attempt.signal, left_ms);
       return await withToken(tokens, (token) => attempt.within(Math.min(response_ms, Math.ceil(left_ms())), send(token)));
     } catch (cause) {
       if (cause instanceof ArgumentError) throw cause;

@@ -202,13 +202,14 @@ class AsyncClient(Calls):
 def connect_async(endpoints: str | Iterable[str] | None = None, *,
                   token: str | Callable[[], str | Awaitable[str]] | None = None, ca: File | None = None,
                   client_cert: File | None = None, client_key: File | None = None, user: str | None = None,
-                  password: str | None = None, store: str | None = None, timeout: Duration = 10) -> AsyncClient:
+                  password: str | None = None, store: str | None = None, token_file: File | None = None,
+                  timeout: Duration = 10) -> AsyncClient:
     """Like connect(), for asyncio. It needs the extra "async", and `token` may be an async function."""
     try:
         from ._aiohttp_io import AiohttpIo
     except ModuleNotFoundError as error:
         raise ModuleNotFoundError(f"connect_async() needs {error.name}; install cairn-client with its extra [async], "
                                   "or run: pip install aiohttp", name=error.name) from None
-    settings = resolve(endpoints, token, user, password, ca, client_cert, client_key, store)
+    settings = resolve(endpoints, token, token_file, user, password, ca, client_cert, client_key, store)
     io = AiohttpIo(settings.tls)
     return AsyncClient(Nodes(settings, seconds_of("timeout", timeout), io), io)

@@ -110,8 +110,8 @@ class Client:
 def connect(endpoints: str | Iterable[str] | None = None, *, token: str | Callable[[], str] | None = None,
             ca: File | None = None, client_cert: File | None = None, client_key: File | None = None,
             user: str | None = None, password: str | None = None, store: str | None = None,
-            timeout: Duration = 10) -> Client:
+            token_file: File | None = None, timeout: Duration = 10) -> Client:
     """Returns a client without contacting a node. Missing arguments come from CAIRN_ENDPOINT, CAIRN_TOKEN and so on."""
-    settings = resolve(endpoints, token, user, password, ca, client_cert, client_key, store)
+    settings = resolve(endpoints, token, token_file, user, password, ca, client_cert, client_key, store)
     io = BlockingIo(settings.tls)
     return Client(Nodes(settings, seconds_of("timeout", timeout), io), io)

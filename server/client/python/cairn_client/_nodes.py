@@ -28,6 +28,26 @@ def new_key() -> dict[str, str]:
     return {"Idempotency-Key": os.urandom(16).hex()}
 
 
+class CallToken:
+    """The token of one call. Its attempts share it, because each token has its own idempotency keys."""
+
+    def __init__(self, nodes: "Nodes", seconds: float) -> None:
+        self._nodes, self._deadline, self._may_replace = nodes, monotonic() + seconds, nodes.rotates_token
+        self._headers: dict[str, str] | None = None
+
+    async def headers(self) -> dict[str, str]:
+        if self._headers is None or not self._nodes.rotates_token:
+            self._headers = await self._nodes.authorization(self._deadline)
+        return self._headers
+
+    async def replace(self) -> bool:
+        """For a rejected token. Returns True, at most once, if there is another one."""
+        if not self._may_replace:
+            return False
+        rejected, self._headers, self._may_replace = self._headers, None, False
+        return await self.headers() != rejected
+
+
 class Nodes:
     """Thread-safe, because it changes shared state only with atomic operations."""
 
@@ -97,7 +117,7 @@ class Nodes:
     def call_seconds(self, timeout: Duration | None) -> float:
         return self._timeout_seconds if timeout is None else seconds_of("timeout", timeout)
 
-    async def retry(self, attempt: Attempt, seconds: float, cancelled: Cancelled,
+    async def retry(self, attempt: Attempt, token: CallToken, seconds: float, cancelled: Cancelled,
                     repeat: Literal["harmless", "keyed", "unsafe"] = "harmless") -> Any:
         """Calls attempt(url, deadline, must_stop) until it raises no UnavailableError. An unsafe write has no key."""
         deadline, count = monotonic() + seconds, len(self.urls)
@@ -123,6 +143,8 @@ class Nodes:
                 if error is None or failure.status or failure.reason or not (error.status or error.reason):
                     error = failure
             except CairnError as refusal:
+                if refusal.status == 401 and not is_unknown and await token.replace():
+                    continue
                 # The state machine's results also hold for earlier attempts with the same key.
                 is_decided = refusal.status == 412 or is_missing(refusal)
                 is_open = refusal.outcome == "unknown" or (refusal.outcome is None and refusal.status > 507)
@@ -180,7 +202,7 @@ class Nodes:
         has_own_timeout = raw and re.search("[?&](wait|timeout)=", path)
 
         async def attempt(url: SplitResult, deadline: float, must_stop: Cancelled) -> Any:
-            all_fields = await self.authorization(end) | fields
+            all_fields = await token.headers() | fields
             response_deadline = end if is_unsafe or has_own_timeout else deadline
             wait_text = None
             if wait_end is not None:
@@ -206,8 +228,9 @@ class Nodes:
                                        "or raise `timeout`.", outcome=None if is_read else "not_applied")
             end = monotonic() + seconds if pool == "cleanups" else end
             seconds = end - monotonic()
+        token = CallToken(self, seconds)
         try:
-            return await self.retry(attempt, seconds, is_cancelled,
+            return await self.retry(attempt, token, seconds, is_cancelled,
                                     "harmless" if is_read else "unsafe" if is_unsafe else "keyed")
         finally:
             if slots:

@@ -17,6 +17,7 @@ from ._values import Json, decode_name
 Token = str | Callable[[], str | Awaitable[str]]
 File = str | os.PathLike[str]
 _LOCAL_NODE = "http://127.0.0.1:8080"
+_TOKEN_FILE_BYTES_MAX = 16384
 
 
 @dataclass(repr=False)
@@ -49,19 +50,19 @@ def _parent(endpoints: list[str] | None) -> tuple[Json, dict[str, str]]:
     return {}, dict(os.environ)
 
 
-def _read_parent_token(path: str) -> str:
-    try:
-        return Path(path).read_text(encoding="utf-8")
-    except OSError as error:
-        raise ValueError(f"can't read the parent command's token file {path!r}: {error.strerror}; pass token") from None
+def _token_of(variables: dict[str, str]) -> Token:
+    token, path = variables.get("CAIRN_TOKEN", ""), variables.get("CAIRN_TOKEN_FILE")
+    if token and path:
+        raise ValueError("set only one of CAIRN_TOKEN and CAIRN_TOKEN_FILE")
+    return _TokenFile(path).current if path else token
 
 
-def resolve(endpoints: str | Iterable[str] | None, token: Token | None, user: str | None,
+def resolve(endpoints: str | Iterable[str] | None, token: Token | None, token_file: File | None, user: str | None,
             password: str | None, ca: File | None, cert: File | None, key: File | None, store: str | None) -> Settings:
     for what, given in (("store", store), ("user", user), ("password", password)):
         check_type(what, given, str, type(None))
-    if (user and token) or (password and not user):
-        raise ValueError("pass either token, or user and password")
+    if sum(map(bool, (token, token_file, user))) > 1 or (password and not user):
+        raise ValueError("pass either token, or token_file, or user and password")
     endpoints = None if endpoints is None else endpoints.split(",") if isinstance(endpoints, str) else list(endpoints)
     (parent, variables), ignored = _parent(endpoints), ""
     store = variables.get("CAIRN_STORE") or parent.get("store") if store is None else store
@@ -69,12 +70,14 @@ def resolve(endpoints: str | Iterable[str] | None, token: Token | None, user: st
     cert = variables.get("CAIRN_CLIENT_CERT") or None if cert is None else cert
     key = variables.get("CAIRN_CLIENT_KEY") if key is None else key
     password = variables.get("CAIRN_PASSWORD") if password is None else password
-    if token is None:
-        token = "" if user else variables.get("CAIRN_TOKEN", "")
+    if token_file:
+        token = _TokenFile(token_file).current
+    elif token is None:
+        token = "" if user else _token_of(variables)
         if not (token or user or cert):
             ignored = parent.get("ignored", "")
             if path := decode_name(parent, "token_file"):
-                token = _read_parent_token(path)
+                token = _TokenFile(path).current
             elif user := parent.get("user"):
                 token = variables.get("CAIRN_PARENT_TOKEN", "")
     if user and not (password or token):
@@ -125,6 +128,32 @@ def authorization(token: str) -> dict[str, str]:
     if not re.fullmatch("[ -~]*", token):
         raise ValueError("the token has characters that no token can have")
     return {"Authorization": f"Bearer {token}"} if token else {}
+
+
+class _TokenFile:
+    """Reads the file for each call. While it is missing or empty, as during a copy, the last token counts."""
+
+    def __init__(self, file: File) -> None:
+        self._path = Path(file).absolute()
+        try:
+            self._token = self._read()
+        except (OSError, ValueError) as error:
+            reason = error.strerror if isinstance(error, OSError) else error
+            raise ValueError(f"can't read the token file {str(file)!r}: {reason}; repair it, or pass token") from None
+
+    def _read(self) -> str:
+        with self._path.open("rb") as file:
+            data = file.read(_TOKEN_FILE_BYTES_MAX + 1)
+        token = data.decode(errors="replace")
+        if len(data) > _TOKEN_FILE_BYTES_MAX or not authorization(token):
+            raise ValueError("it doesn't contain a token")
+        return token
+
+    def current(self) -> str:
+        with contextlib.suppress(OSError, ValueError):
+            if self._path.is_file():  # a pipe can be read only once
+                self._token = self._read()
+        return self._token
 
 
 class _TlsFiles:

@@ -11,7 +11,7 @@ from ._arguments import Duration, Name, bytes_of, check_type, moment_text, name_
 from ._clock import monotonic
 from ._errors import CairnError, UnavailableError, log
 from ._io import BAD_EXCHANGE, Cancelled, Exchange, Lines, NetworkFailure, is_cancellation
-from ._nodes import Nodes
+from ._nodes import CallToken, Nodes
 from ._values import Change, Json, change_of, cursor_index, parse_json
 
 _EVENT_TYPES = ("created", "updated", "deleted", "gap", "value", "synced")
@@ -54,8 +54,7 @@ class Subscription:
         self.lines.close()
 
 
-async def _open(nodes: Nodes, url: SplitResult, path: str, exchange: Exchange) -> Subscription:
-    headers = await nodes.authorization(exchange.deadline)
+async def _open(nodes: Nodes, url: SplitResult, path: str, headers: dict[str, str], exchange: Exchange) -> Subscription:
     try:
         lines = await nodes.io.open_stream(url, path, headers, exchange)
         try:
@@ -74,11 +73,12 @@ async def _open(nodes: Nodes, url: SplitResult, path: str, exchange: Exchange) -
 async def subscribe(nodes: Nodes, path: str, seconds: float, cancelled: Cancelled, cluster: str = "0") -> Subscription:
     """Connects to the first node that accepts the stream."""
     path = with_query(path, store=nodes.store, heartbeat="1s", cluster=cluster)
+    token = CallToken(nodes, seconds)
 
     async def attempt(url: SplitResult, deadline: float, _: Cancelled) -> Subscription:
-        return await _open(nodes, url, path, Exchange(deadline, deadline, cancelled))
+        return await _open(nodes, url, path, await token.headers(), Exchange(deadline, deadline, cancelled))
 
-    subscription: Subscription = await nodes.retry(attempt, seconds, cancelled)
+    subscription: Subscription = await nodes.retry(attempt, token, seconds, cancelled)
     return subscription
 
 
@@ -133,10 +133,11 @@ class StreamReader:
             except CairnError as error:
                 if self.ending.must_stop():
                     break
-                if not isinstance(error, UnavailableError):
+                awaits_token = error.status == 401 and self.has_connected and self._nodes.rotates_token
+                if not isinstance(error, UnavailableError) and not awaits_token:
                     raise
                 log.warning("Reconnecting %s: %s", self._path, error)
-                await self._nodes.io.pause(1 if error.reason else 0.1, self.ending.must_stop)
+                await self._nodes.io.pause(2 if awaits_token else 1 if error.reason else 0.1, self.ending.must_stop)
 
     async def receive(self) -> None:
         """Takes one message, and connects first if necessary."""

@@ -128,6 +128,8 @@ class Tenure:
             except CairnError as error:
                 # If all candidates gave up, nobody would lead once the store has space again.
                 may_pass = isinstance(error, UnavailableError) or (error.code == "QUOTA_EXCEEDED" and deadline == math.inf)
+                # A call with an unknown outcome keeps its token, but the next call can have a new one.
+                may_pass |= error.status == 401 and error.outcome == "unknown" and self._nodes.rotates_token
                 if not may_pass or (error.reason == "tls_failed" and not has_waited) or monotonic() >= deadline:
                     raise
                 log.warning("Still trying to acquire %r: %s", self.name, error)

@@ -1,0 +1,35 @@
+// The option `tokenFile`, for Node.js.
+import { ArgumentError } from "./arguments.js";
+import type { TokenSource } from "./attempt.js";
+
+interface Files {
+  statSync(path: string): { size: number; isFile(): boolean };
+  readFileSync(path: string, encoding: "utf8"): string;
+}
+
+const file_bytes_max = 16_384;
+
+async function readToken(path: string): Promise<string> {
+  // Bundlers for browsers must not resolve this module.
+  const specifier = ["node", "fs"].join(":");
+  const files = (await import(/* webpackIgnore: true */ /* @vite-ignore */ specifier)) as Files;
+  // These calls block, so that a burst of requests needs only one file descriptor.
+  const status = files.statSync(path);
+  if (!status.isFile()) throw new Error("it isn't a regular file");
+  const token = status.size <= file_bytes_max ? files.readFileSync(path, "utf8").trim() : "";
+  if (!/^[ -~]+$/.test(token)) throw new Error("it doesn't contain a token");
+  return token;
+}
+
+/** Reads the file for each request. While it is missing or empty, as during a copy, the last token counts. */
+export function tokenOfFile(path: string): TokenSource {
+  let last: string | undefined;
+  return async (refused) => {
+    try {
+      last = await readToken(path);
+    } catch (error) {
+      if (last === undefined) throw new ArgumentError(`Can't read the token file ${JSON.stringify(path)}: ${(error as Error).message}`);
+    }
+    return last === refused?.token ? undefined : last;
+  };
+}
