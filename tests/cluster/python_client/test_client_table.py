@@ -579,6 +579,10 @@ def token_file_without_a_token(scene):
         assert program.process.wait() != 0 and scene.node.client().get("a").status == 404, path
         program.errors.seek(0)
         assert str(path) in program.errors.read()
+    program = scene.start("create", "a", CAIRN_TOKEN_FILE=(secret := "cairn_" + "5" * 64))
+    assert program.process.wait() != 0
+    program.errors.seek(0)
+    assert secret not in program.errors.read()
 
 
 @row()

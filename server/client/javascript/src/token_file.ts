@@ -21,6 +21,12 @@ async function readToken(path: string): Promise<string> {
   return token;
 }
 
+function unreadable(path: string, { message }: Error): ArgumentError {
+  // The usual message would repeat the secret.
+  if (/^(cairn_|eyJ)[\w.~-]{26,}\s*$/.test(path)) return new ArgumentError("tokenFile needs a path, not the token itself.");
+  return new ArgumentError(`Can't read the token file ${JSON.stringify(path)}: ${message}`);
+}
+
 /** Reads the file for each request. While it is missing or empty, as during a copy, the last token counts. */
 export function tokenOfFile(path: string): TokenSource {
   let last: string | undefined;
@@ -28,7 +34,7 @@ export function tokenOfFile(path: string): TokenSource {
     try {
       last = await readToken(path);
     } catch (error) {
-      if (last === undefined) throw new ArgumentError(`Can't read the token file ${JSON.stringify(path)}: ${(error as Error).message}`);
+      if (last === undefined) throw unreadable(path, error as Error);
     }
     return last === refused?.token ? undefined : last;
   };

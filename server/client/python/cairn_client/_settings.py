@@ -138,6 +138,8 @@ class _TokenFile:
         try:
             self._token = self._read()
         except (OSError, ValueError) as error:
+            if re.fullmatch(r"(cairn_|eyJ)[\w.~-]{26,}\s*", str(file)):  # the usual message would repeat the secret
+                raise ValueError("the token file needs a path, not the token itself") from None
             reason = error.strerror if isinstance(error, OSError) else error
             raise ValueError(f"can't read the token file {str(file)!r}: {reason}; repair it, or pass token") from None
 
