@@ -15,6 +15,7 @@ BODIES = {
     "sync": '{"prefix":"shop/","values":{"db/pool":20}}',
     "confirmBackups": '{"ages_ms":{}}', "forget": """{"before":'$index'}""", "transferLeadership": '{"id":2}',
     "addMember": '{"id":4,"raft":"node-4.example:7080"}', "createToken": '{"name":"ops","grants":[{"access":"admin"}]}',
+    "updateToken": '{"grants":[{"prefix":"app/","access":"read"}]}',
     "createStore": '{"name":"shop"}', "updateStore": '{"max_bytes":10000000}',
     "authenticate": """{"name":"alice","password":"'"$password"'"}"""}
 QUERIES = {"listValues": "prefix=app/", "deleteValues": "prefix=old/", "watchPrefix": "prefix=app/",

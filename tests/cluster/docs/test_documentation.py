@@ -11,6 +11,7 @@ import shutil
 import urllib.parse
 
 import cluster as harness
+import issuers
 import manual
 from manual_pages import GUIDES, REFERENCE, install_client
 
@@ -154,6 +155,19 @@ def test_stores(make_cluster, directory):
     client = cluster.nodes[0].client()
     assert [store["name"] for store in client.request("GET", "/v1/stores").json["stores"]] == ["default", "shop"]
     assert client.get("greeting").status == 404
+
+
+@manual.covers("identities.md")
+def test_identities(make_cluster, directory):
+    with issuers.StandInIssuer() as github, issuers.StandInIssuer() as pods, issuers.StandInIssuer() as company:
+        file = issuers.write_issuers(directory, github=github.settings(), kubernetes=pods.settings(),
+                                     company=company.settings())
+        cluster = make_cluster(3, options=["--issuers", file]).require_tokens()
+        jwt = github.sign({"sub": "repo:acme/app:ref:refs/heads/main", "repository_id": "456", "ref": "refs/heads/main"})
+        follow_locally(cluster, directory, ["identities.md"], CAIRN_TOKEN=cluster.token, jwt=jwt)
+        client = cluster.nodes[0].client()
+        for other in (pods.sign({"sub": "system:serviceaccount:shop:web"}), company.sign({"groups": ["dev", "ops"]})):
+            assert client.request("GET", "/v1/raw/app/color", headers={"Authorization": f"Bearer {other}"}).body == b"blue"
 
 
 @manual.covers("history.md")

@@ -262,8 +262,8 @@ def test_production_cluster(directory):
                "backup.md#Take a backup", "backup.md#Back up without a majority")
 def test_maintenance_and_recovery(directory):
     with installed(directory) as lab:
-        for place in ("tokens.md#Create a token", "tokens.md#Revoke or replace a token", "troubleshooting.md", "logs.md",
-                      "backup.md#Take a backup"):
+        for place in ("tokens.md#Create a token", "tokens.md#Change a token's rights", "tokens.md#Revoke or replace a token",
+                      "troubleshooting.md", "logs.md", "backup.md#Take a backup"):
             lab.follow(place)
         assert "standard input: intact" in lab.reader.run("cairn backup - | cairn verify -")
         lab.reader.run("if cairn get sessions/1 --token-file web.token; then false; fi")
