@@ -49,9 +49,10 @@ def test_lost_responses(make_cluster):
             error = failure(connect(f"{lossy},{refusing}").set, "a", "1")
             assert (error.status, error.outcome) == (403, "unknown")
         for interruption in (KeyboardInterrupt(), cairn_client.CairnError("refused", 403)):
-            token = mock.Mock(side_effect=itertools.chain(["", interruption], itertools.repeat("")))
-            with mock.patch("cairn_client._tenure._CLEANUP_SECONDS", 30), raises(type(interruption)):
-                connect(both, token=token).lock("lock", ttl="1h").__enter__()
+            attempts = mock.AsyncMock(side_effect=itertools.chain([{}, interruption], itertools.repeat({})))
+            with (mock.patch("cairn_client._nodes.CallToken.headers", attempts),
+                  mock.patch("cairn_client._tenure._CLEANUP_SECONDS", 30), raises(type(interruption))):
+                connect(both).lock("lock", ttl="1h").__enter__()
             assert cairn.get("lock") is None
         assert len(list(cairn.history("lock"))) == 4, "both interrupted attempts took the lock and released it"
     nodes[0].kill()
