@@ -157,6 +157,15 @@ def test_stores(make_cluster, directory):
     assert client.get("greeting").status == 404
 
 
+def test_changing_a_token(make_cluster, directory):
+    cluster = make_cluster(3).require_tokens()
+    for heading in ("Create a token", "Change a token's rights"):
+        os.mkdir(own := os.path.join(directory, heading[:6]))
+        follow_locally(cluster, own, [f"tokens.md#{heading}"], CAIRN_TOKEN=cluster.token)
+    (web,) = (each for each in cluster.nodes[0].client().request("GET", "/v1/tokens").json["tokens"] if each["name"] == "web")
+    assert {grant["prefix"]: grant["access"] for grant in web["grants"]} == {"flags/": "read", "sessions/": "write"}
+
+
 @manual.covers("identities.md")
 def test_identities(make_cluster, directory):
     with issuers.StandInIssuer() as github, issuers.StandInIssuer() as pods, issuers.StandInIssuer() as company:
