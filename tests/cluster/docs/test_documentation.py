@@ -34,7 +34,7 @@ def test_every_command_is_run_by_a_test():
             if block.language in manual.LANGUAGES:
                 assert block.reason or block in covered, f"{where}: no test runs this block, and it doesn't say why"
             else:
-                assert block.language in ("text", "json"), f"{where}: write commands in one of {manual.LANGUAGES}"
+                assert block.language in ("text", "json", "toml"), f"{where}: write commands in one of {manual.LANGUAGES}"
                 assert not re.search(r"^(cairn|curl|ssh|systemctl) ", block.text, re.MULTILINE), f"{where} has commands"
 
 
@@ -162,7 +162,8 @@ def test_changing_a_token(make_cluster, directory):
     for heading in ("Create a token", "Change a token's rights"):
         os.mkdir(own := os.path.join(directory, heading[:6]))
         follow_locally(cluster, own, [f"tokens.md#{heading}"], CAIRN_TOKEN=cluster.token)
-    (web,) = (each for each in cluster.nodes[0].client().request("GET", "/v1/tokens").json["tokens"] if each["name"] == "web")
+    tokens = cluster.nodes[0].client().request("GET", "/v1/tokens").json["tokens"]
+    (web,) = (token for token in tokens if token["name"] == "web")
     assert {grant["prefix"]: grant["access"] for grant in web["grants"]} == {"flags/": "read", "sessions/": "write"}
 
 
