@@ -13,7 +13,7 @@ the token and the values of each, and "store-backup" is that of "tenant". Since 
 and roles of `default` and "tenant", with the passwords and tokens of those that have signed in. Since version 24,
 the certificate names "reserved in …" are reserved, and "released in …" were; they end in "snapshot" and "log".
 Since version 25, the names in "commented/" have comments, from transactions of more than 128 operations. Since
-version 26, those in "marked/" have marks and moves.
+version 26, those in "marked/" have marks and moves, and "identities.json" has bound tokens, updated tokens and sign-ins.
 """
 import argparse
 import json
@@ -30,6 +30,8 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster", "harness"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
 import etcd  # noqa: E402  pylint: disable=wrong-import-position
+import issuers  # noqa: E402  pylint: disable=wrong-import-position
+import sample_identities  # noqa: E402  pylint: disable=wrong-import-position
 import sample_marks  # noqa: E402  pylint: disable=wrong-import-position
 import sample_users  # noqa: E402  pylint: disable=wrong-import-position
 import stores  # noqa: E402  pylint: disable=wrong-import-position
@@ -237,6 +239,11 @@ def record_users(cluster, sign_ins, directory):
         json.dump({"stores": listed, "sign_ins": sign_ins}, file, indent=1)
 
 
+def record_identities(samples, directory):
+    with open(os.path.join(directory, "identities.json"), "w", encoding="utf-8") as file:
+        json.dump(samples, file, indent=1)
+
+
 def record_stores(made, directory):
     known = {store.name: {"token": store.token, "values": store.contents()} for store in made}
     with open(os.path.join(directory, "stores.json"), "w", encoding="utf-8") as file:
@@ -251,6 +258,8 @@ def main():
     harness.binary = os.path.abspath(arguments.binary)
     os.makedirs(arguments.directory, exist_ok=True)
     cluster = make_cluster()
+    issuer = issuers.StandInIssuer()
+    cluster.options += ["--issuers", issuers.write_issuers(cluster.directory, ci=issuer.settings(client_id=issuers.AUDIENCE))]
     recorder = stand_before(cluster.node(1))
     try:
         for node in cluster.nodes:
@@ -268,6 +277,7 @@ def main():
         change_certificate_names(client, "snapshot")
         write_with_comments(client, "snapshot")
         sample_marks.write(client, "marked/snapshot/")
+        samples = [sample_identities.write(client, issuer, "snapshot")]
         # A small `default` would get a snapshot instead of a tombstone.
         for number in range(64):
             assert client.put("padding", f"{number:1000}").status in (200, 201)
@@ -287,6 +297,7 @@ def main():
         change_certificate_names(client, "log")
         write_with_comments(client, "log")
         sample_marks.write(client, "marked/log/")
+        record_identities([*samples, sample_identities.write(client, issuer, "log")], arguments.directory)
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507
         assert client.put("large", "x" * DATA_BYTES_MAX).status == 507

@@ -58,7 +58,7 @@ def author(client: Client, name: str) -> str:
 def check_ends(stream: Stream) -> None:
     """The node ends the stream without another change."""
     rest = rest_of(stream)
-    assert not [message for message in rest if message["type"] not in ("progress", "synced")], rest
+    assert not [message for message in rest if message["type"] not in ("subscribed", "progress", "synced")], rest
     assert stream.close_code in (None, 1008), stream.close_code
 
 

@@ -149,7 +149,7 @@ def test_streams_follow_the_tokens_that_match(make_cluster: MakeCluster, directo
             expect(site.admin.put("b", "hidden"), 201)
             check_ends(b)
             expect(site.admin.put("both", "shown"), 201)
-            assert "shown" in str(both.next()) and watch.events(1)
+            assert both.next()["type"] == "subscribed" and both.next()["value"] == "shown" and watch.events(1)
             revoke(site.admin, second)
             expect(update(site.admin, third, ttl="100ms"), 200)
             check_ends(both)

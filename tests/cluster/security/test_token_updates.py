@@ -41,8 +41,8 @@ def test_streams_follow_an_update(token_cluster: harness.Cluster, name: str, tra
     with Grpc(node.etcd_port, token=token["token"]) as grpc, grpc.watch(key=f"{name}/lost") as watch:
         expect(update(admin, token, f"read {name}/kept"), 200)
         expect(admin.put(f"{name}/lost", "hidden"), 201)
-        index = expect(admin.put(f"{name}/kept", "shown"), 201).json["index"]
-        assert kept.next()["cursor"].partition(".")[0] == str(index)
+        expect(admin.put(f"{name}/kept", "shown"), 201)
+        assert kept.next()["type"] == "subscribed" and kept.next()["value"] == "shown"
         check_ends(lost)
         check_ends(of_session)
         try:

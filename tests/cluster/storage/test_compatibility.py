@@ -8,6 +8,7 @@ import subprocess
 
 import cluster as harness
 import etcd
+import sample_identities
 import sample_marks
 import stores
 from backups import recover
@@ -100,6 +101,12 @@ def check_users(node, version, store_names=("default", "tenant")):
         assert sign_in(node, user["name"], user["password"], user["store"]) == user["token"]
 
 
+def check_identities(node, version):
+    with open(recorded(version, "identities.json"), encoding="utf-8") as file:
+        for sample in json.load(file):
+            sample_identities.check(node, sample)
+
+
 def check_comments(node):
     for name in ("commented/snapshot", "commented/log"):
         assert version_comments(node.client(), name) == ["undo", "large ✓", None, "delete", "put"]
@@ -128,6 +135,8 @@ def check_data_directories(make_cluster, versions):
             for prefix in ("marked/snapshot/", "marked/log/") if int(version) >= 26 else ():
                 sample_marks.check(node.client(), prefix)
                 sample_marks.check_changes(node.client(), prefix)
+            if int(version) >= 26:
+                check_identities(node, version)
         check_etcd_api(cluster, version)
         if int(version) >= 14:
             check_stores(cluster, version)
