@@ -259,7 +259,8 @@ def main():
     os.makedirs(arguments.directory, exist_ok=True)
     cluster = make_cluster()
     issuer = issuers.StandInIssuer()
-    cluster.options += ["--issuers", issuers.write_issuers(cluster.directory, ci=issuer.settings(client_id=issuers.AUDIENCE))]
+    settings = issuer.settings(client_id=issuers.AUDIENCE)
+    cluster.options += ["--issuers", issuers.write_issuers(cluster.directory, ci=settings)]
     recorder = stand_before(cluster.node(1))
     try:
         for node in cluster.nodes:
