@@ -392,7 +392,8 @@ bool is_coherent(const Output& output) {
     const bool is_about_store = output.kind == Kind::none && output.status == Status::conflict;
     const bool is_kept = output.kind != Kind::none && output.kind != Kind::tokens &&
                          output.kind != Kind::etcd && output.status <= Status::already_exists;
-    return output.value.has_value() == has_value &&
+    const bool may_have_token = ok && output.kind == Kind::tokens;
+    return (output.value.has_value() == has_value || may_have_token) &&
            output.prev_value.has_value() == has_prev_value &&
            ((output.index != 0) == has_index || is_about_store) &&
            (!output.created || (ok && output.kind == Kind::set)) && (!output.replayed || is_kept) &&

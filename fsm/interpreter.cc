@@ -231,9 +231,10 @@ Output StateMachine::Interpreter::run(const server::v1::TokenCommand& command) {
     }
     const Token* const target = machine_.tokens_->find(command.revoke());
     const bool revokes_admin = target != nullptr && target->is_permanent_admin();
-    Output output = run_token_command(
-        command, {sender_, machine_.applied_index_, machine_.time_ns_, machine_.version_},
-        machine_.tokens_);
+    Output output = run_token_command(command,
+                                      {sender_, machine_.applied_index_, machine_.time_ns_,
+                                       machine_.version_, machine_.utc_offset_ns_},
+                                      machine_.tokens_);
     if (output.status != Status::ok) {
         return output;
     }

@@ -151,10 +151,19 @@ Output create_for_operator(const server::v1::TokenCommand& command, const TokenC
     return {.kind = token_output, .index = index};
 }
 
-Value message_of(const Token& token) {
+// Nodes of earlier releases refuse an output with this value.
+std::optional<Value> message_of(const Token& token, const TokenCommandEntry& entry) {
+    if (entry.version < token_updates_version) {
+        return std::nullopt;
+    }
     server::v1::Token message;
     encode_token(token, message);
-    return {Bytes(message.SerializeAsString()), token.index};
+    std::int64_t utc_ns = 0;
+    if (token.deadline_ns != 0 &&
+        !__builtin_add_overflow(token.deadline_ns, entry.utc_offset_ns, &utc_ns)) {
+        message.set_deadline_ns(utc_ns);
+    }
+    return Value{Bytes(message.SerializeAsString()), token.index};
 }
 
 // Returns nullopt if the result is invalid.
@@ -194,7 +203,7 @@ Output update(const server::v1::TokenUpdate& update, const TokenCommandEntry& en
     }
     // A node would give the token of its file all rights again at its next start.
     if (target->kind != Token::Kind::token || target->is_from_file) {
-        return refused(Status::already_exists);
+        return {.status = Status::already_exists, .kind = token_output, .index = target->index};
     }
     if (update.has_prev_revision() && update.prev_revision() != target->revision) {
         return refused(Status::idempotency_mismatch);
@@ -204,9 +213,9 @@ Output update(const server::v1::TokenUpdate& update, const TokenCommandEntry& en
         return refused(Status::invalid);
     }
     if (!token->is_permanent_admin() && !tokens->can_spare(target->id)) {
-        return refused(Status::conflict);
+        return {.status = Status::conflict, .kind = token_output, .index = target->index};
     }
-    Output output{.kind = token_output, .index = target->index, .value = message_of(*token)};
+    Output output{.kind = token_output, .index = target->index, .value = message_of(*token, entry)};
     auto next = std::make_shared<TokenTable>(*tokens);
     next->update(*std::move(token));
     tokens = std::move(next);
@@ -246,7 +255,7 @@ Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) 
         output.status = Status::conflict;
         return output;
     }
-    output.value = message_of(*target);
+    output.value = message_of(*target, entry);
     auto next = std::make_shared<TokenTable>(*tokens);
     next->remove(id);
     if (target->kind == Token::Kind::token && entry.version >= strict_access_version) {

@@ -20,6 +20,7 @@ struct TokenCommandEntry {
     Index index = 0;
     std::int64_t time_ns = 0;
     Version version = tokens_version;
+    std::int64_t utc_offset_ns = 0;
 };
 
 // Replaces `tokens` if the command changes something.
@@ -34,8 +35,8 @@ struct TokenCommandEntry {
 // Only a node that has verified an identity creates its token, so that needs no sender.
 //
 // An administrator can update a token of Kind::token, unless a node has it in a file:
-// Status::already_exists. A failed condition is Status::idempotency_mismatch. After an update or a
-// revocation, the output's value is the token's message.
+// Status::already_exists. A failed condition is Status::idempotency_mismatch. From version 26
+// on, the output of an update or a revocation has the token's message, with its deadline in UTC.
 Output run_token_command(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
                          SharedTokens& tokens);
 

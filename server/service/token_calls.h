@@ -32,7 +32,7 @@ struct RevokeToken {
 
 Result<Write> query_of(RevokeToken& call, const Terms& terms);
 Claim claim_of(const RevokeToken& call);
-// Returns the token as it was. From a leader of the last release, it has only its id.
+// Returns the token as it was. Before cluster version 26, it has only its id.
 Result<fsm::Token> result_of(const RevokeToken& call, Write::Answer& answer,
                              const Context& context);
 void amend_claim(const RevokeToken& call, const fsm::Token& revoked, Claim& claim);

@@ -17,11 +17,6 @@
 namespace cairn::client {
 namespace {
 
-// The route refuses the parameter `timeout`, which call() omits only for a request that waits.
-Response<IssuerList> list_issuers(Session& session) {
-    return call(session.endpoints, ListIssuers(), {.wait = std::chrono::milliseconds(1)});
-}
-
 // Both commands choose their own token, whatever credentials the other commands would use.
 class LoginBase : public ClusterCommand {
  protected:
@@ -71,7 +66,7 @@ class LoginCommand final : public LoginBase {
         const RedeemCode request =
             authorize_in_browser(choose_issuer(session), port_, !has_no_browser_);
         // A code works only once, so the request goes to a node that has just responded.
-        if (const auto list = list_issuers(session); !list) {
+        if (const auto list = call(session.endpoints, ListIssuers()); !list) {
             return fail(session, list.asked);
         }
         auto found = call(session.endpoints, request, {.wait = std::chrono::seconds(20)});
@@ -95,7 +90,7 @@ class LoginCommand final : public LoginBase {
     }
 
     Json choose_issuer(Session& session) const {
-        const auto list = list_issuers(session);
+        const auto list = call(session.endpoints, ListIssuers());
         if (!list && list.asked.reply.status != 404 && list.asked.reply.status != 401) {
             throw RequestFailure{list.asked, {}};  // older nodes respond with those two
         }

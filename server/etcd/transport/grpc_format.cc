@@ -11,7 +11,7 @@
 namespace cairn::server::etcd {
 namespace {
 
-// No token is as long. A longer one is cut off, and matches none.
+// A longer value is cut off. Only grpc_header_bytes_max limits a token, which can be a JWT.
 constexpr std::size_t kept_value_bytes_max = 256;
 
 bool is_grpc_type(std::string_view type) {
@@ -33,7 +33,8 @@ void GrpcHead::take(std::string_view name, std::string_view value) {
     if (method == nullptr) {
         headers_.emplace_back(name, value);
     }
-    value = value.substr(0, kept_value_bytes_max);
+    const bool is_token = name == "token" || name == "authorization";
+    value = value.substr(0, is_token ? grpc_header_bytes_max : kept_value_bytes_max);
     has_metadata_ = true;
     if (name == "content-type") {
         is_grpc_ = is_grpc_type(value);

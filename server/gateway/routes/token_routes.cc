@@ -92,7 +92,7 @@ Result<void> take_binding(const nlohmann::json& issuer, const nlohmann::json& cl
     const auto is_scalar = [](const nlohmann::json& value) {
         return value.is_string() || value.is_number_integer() || value.is_boolean();
     };
-    if (!issuer.is_string() || issuer == "" || !claims.is_object() ||
+    if (!issuer.is_string() || issuer == "" || !claims.is_object() || claims.contains("") ||
         !std::all_of(claims.begin(), claims.end(), is_scalar)) {
         return invalid(
             R"(A token for an outside identity needs both "issuer" and "claims", as in )"
@@ -234,8 +234,8 @@ Json token_json(const fsm::Token& token, std::int64_t utc_offset_ns) {
     return json;
 }
 
-HttpResponse updated_token_response(const ApiRequest& request, const fsm::Token& token) {
-    return uncached_response(token_json(token, request.utc_offset_ns()));
+HttpResponse updated_token_response(const ApiRequest& /*request*/, const fsm::Token& token) {
+    return uncached_response(token_json(token, 0));  // its deadline is in UTC
 }
 
 HttpResponse tokens_response(const fsm::TokenTable& tokens, std::int64_t utc_offset_ns) {

@@ -125,7 +125,7 @@ std::span<const Route> user_routes() {
          .is_public = true,
          .watches_client = true,
          .only_reads = true},
-        {"/v1/issuers", "GET", 0, get_issuers, RouteKind::plain, true},
+        {"/v1/issuers", "GET", Input::timeout, get_issuers, RouteKind::plain, true},
         {"/v1/users", "GET", Input::timeout, get_users},
     };
     return routes;

@@ -52,7 +52,7 @@ ROWS = (
 )
 # These are brief, or leave no way to ask the node. See node_health_test.cc, test_sick_node.py, test_revocation.py
 # and test_recorded_crashes.py.
-TESTED_ELSEWHERE = {"catching_up", "behind", "store_suspended", "admin_token_revoked", "old_data"}
+TESTED_ELSEWHERE = {"catching_up", "behind", "store_suspended", "admin_token_revoked", "old_data", "issuer_no_keys"}
 
 
 def test_the_table_has_every_kind(make_cluster):
