@@ -101,6 +101,12 @@ scenario("saving: Undo takes back the write whose response was lost, and no earl
   await button(page, "Delete").click();
   await toast(page).getByText("already deleted").waitFor();
   await undo("flag", null, "false");
+  // On a busy machine, the page's last poll can be older than its own writes.
+  const { applied_index } = await cairn.request({ method: "GET", path: "/v1/cluster" });
+  await page.route(/\/v1\/cluster(\?|$)/, async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, json: { ...(await response.json()), applied_index } });
+  });
   await button(page, "Create value").first().click();
   await panel(page).getByLabel("Name").fill("c");
   await lose("c", () => button(page, "Create").click());
@@ -111,6 +117,7 @@ scenario("saving: Undo takes back the write whose response was lost, and no earl
   await button(toast(page), "Undo").click();
   await dialog(page).getByText("The change was not applied").waitFor();
   await holds("a", "kept");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
   await close(/401/);
 });
 

@@ -3,6 +3,7 @@ import type { Bytes } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
 import { mayBeApplied } from "../connection/leader";
+import { newestOwnIndex } from "../parts/last_change";
 import { findWrite } from "../parts/lost_write";
 import { tell } from "../parts/toast";
 
@@ -17,7 +18,8 @@ export interface OwnWrite {
 
 /** Returns a function that looks for the write in the history. Call this before the write is sent. */
 function finderOf({ name, value, replaces, comment }: OwnWrite): (signal: AbortSignal) => Promise<number[]> {
-  const since = Math.max(replaces ?? 0, connection.get().cluster?.applied_index ?? 0);
+  // The last poll can be older than an equal write of this page, which must not be taken for this one.
+  const since = Math.max(replaces ?? 0, newestOwnIndex(), connection.get().cluster?.applied_index ?? 0);
   const type = value === null ? "deleted" : replaces ? "updated" : "created";
   return async (signal) => {
     const change = { name, type, value: value ?? undefined, replaces } as const;

@@ -38,7 +38,15 @@ export const last_change = new Store<Done | null>(null);
 /** Indexes mean nothing in another store, and the change is not for the next person to undo. */
 const owner = () => JSON.stringify([connection.get().cluster?.cluster_id, storeName(), session.get().session?.name]);
 
+let newest_index = 0;
+
+/** The index of this page's newest confirmed write; 0: it has made none. */
+export function newestOwnIndex(): number {
+  return newest_index;
+}
+
 export function setLastChange(change: Done | null): void {
+  newest_index = Math.max(newest_index, change?.indexes.at(-1) ?? 0);
   last_change.set(change);
   try {
     sessionStorage.removeItem(last_change_key);
