@@ -17,6 +17,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
@@ -24,6 +25,7 @@ CLIENT = os.path.join(TOP, "server", "client", "javascript")
 DASHBOARD = os.path.join(TOP, "server", "dashboard")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster", "harness")]
 import cluster as clusters  # noqa: E402
+import issuers  # noqa: E402
 import npm_packages  # noqa: E402
 import path_proxy  # noqa: E402
 import tiers  # noqa: E402
@@ -83,6 +85,14 @@ class Nodes:
         self.relay = None
         self.helpers = contextlib.ExitStack()
 
+    def start_provider(self) -> dict[str, object]:
+        """Starts the issuer `company`. The result has the nodes' options for it and for an access log."""
+        provider = self.helpers.enter_context(issuers.RealProvider(["http://127.0.0.1/", "http://127.0.0.1/cairn/"]))
+        directory = self.helpers.enter_context(tempfile.TemporaryDirectory())
+        log = os.path.join(directory, "access.log")
+        options = ["--issuers", issuers.write_issuers(directory, company=provider.settings()), "--access-log", log]
+        return {"url": provider.url, "access_log": log, "options": options}
+
     def obey(self, request):
         verb = request["do"]
         if verb == "secure_cluster":
@@ -93,7 +103,9 @@ class Nodes:
             return {"bases": bases, "token": secure.token, "ca": os.path.join(secure.certs, "ca.crt")}
         if verb == "cluster":
             self.end()
-            self.cluster = clusters.Cluster(request.get("nodes", 3), request.get("options", ()), request.get("etcd", False))
+            provider = self.start_provider() if request.get("provider") else {}
+            options = [*request.get("options", ()), *provider.get("options", ())]
+            self.cluster = clusters.Cluster(request.get("nodes", 3), options, request.get("etcd", False))
             if request.get("relay"):
                 self.relay = self.helpers.enter_context(Relay(self.cluster))
             self.cluster.start()
@@ -102,7 +114,7 @@ class Nodes:
             self.cluster.wait_for_transactions()  # and the history of values
             bases = {node.id: f"http://127.0.0.1:{node.http_port}" for node in self.cluster.nodes}
             etcd_bases = [f"http://{node.etcd_address}" for node in self.cluster.nodes if request.get("etcd")]
-            return {"bases": bases, "token": self.cluster.token, "etcd_bases": etcd_bases}
+            return {"bases": bases, "token": self.cluster.token, "etcd_bases": etcd_bases, "provider": provider}
         if verb == "neighbor":
             neighbor = clusters.Cluster(1, request["options"])
             self.helpers.callback(neighbor.stop)

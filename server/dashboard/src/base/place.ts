@@ -2,6 +2,7 @@
 import { useLayoutEffect } from "preact/hooks";
 import { percentDecode, percentEncode } from "cairn-client/names";
 import { ownKey } from "./home";
+import { receiveProviderReturn } from "./provider_return";
 import { Store, useStore } from "./store";
 import { reloadPage } from "./reload";
 
@@ -46,6 +47,8 @@ function parseHash(hash: string): { path: string; parameters: Map<string | undef
 function storeIn(hash: string): string | undefined {
   return parseHash(hash).parameters.get("store");
 }
+
+receiveProviderReturn();
 
 /**
  * The store that the address names; undefined: the default store, or that of the token. Choosing another one reloads the

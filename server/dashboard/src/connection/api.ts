@@ -82,12 +82,26 @@ export interface Token {
   grants: Grant[];
   /** Client certificates with this common name have its rights. */
   certificate?: string;
+  /** With `claims`, the token has no secret, and applies to the identities of this issuer that have them all. */
+  issuer?: string;
+  claims?: Record<string, string>;
+  /** It is a person's sign-in, which has the rights of the tokens with the ids in `matches`. */
+  signed_in?: boolean;
+  matches?: string[];
+  /** The number of its updates. Missing: 0. */
+  revision?: number;
   expire?: string;
 }
 
-/** A token that was just created: the only answer with its secret. */
+export interface TokenChange {
+  grants?: Grant[];
+  /** Null: the token no longer expires. */
+  ttl?: string | null;
+}
+
+/** A token that was just created: the only response with its secret. A token that is bound to claims has none. */
 export interface NewToken extends Token {
-  token: string;
+  token?: string;
 }
 
 /** The error message for a failed request. */
@@ -137,9 +151,14 @@ export function tokensRequest(): Request {
   return { method: "GET", path: "/v1/tokens" };
 }
 
-/** `ttl` empty: the token doesn't expire. `certificate` empty: no client certificate has its rights. */
-export function createTokenRequest(name: string, grants: Grant[], ttl: string, certificate = ""): Request {
-  return jsonRequest("POST", "/v1/tokens", { name, grants, ...(ttl ? { ttl } : {}), ...(certificate ? { certificate } : {}) });
+/** `ttl` empty: the token doesn't expire. */
+export function createTokenRequest(name: string, grants: Grant[], ttl: string, holder: Pick<Token, "certificate" | "issuer" | "claims"> = {}): Request {
+  return jsonRequest("POST", "/v1/tokens", { name, grants, ...(ttl ? { ttl } : {}), ...holder });
+}
+
+/** The request fails with 412 if the token has changed since it was read. */
+export function updateTokenRequest({ id, revision = 0 }: Token, change: TokenChange): Request {
+  return jsonRequest("PATCH", `/v1/tokens/${encodeURIComponent(id)}`, { ...change, prev_revision: revision });
 }
 
 export function revokeTokenRequest(id: string): Request {

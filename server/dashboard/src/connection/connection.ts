@@ -88,15 +88,15 @@ function openWatchedSocket(url: string, protocols: string[]): WebSocket {
 
 let rights_read_ms = 0;
 
-/** Call this after a 403: a user's roles may have changed. The next poll reads them. */
+/** Call this after a 403: the rights may have changed. The next poll reads them. */
 export function suspectRights(): void {
   rights_read_ms = 0;
 }
 
-/** No stream reports that a user has gained a right, so the page polls for it. */
+/** No stream reports that a token or a user has gained a right, so the page polls for it. */
 async function readRights(base: string): Promise<void> {
   const own = session.get().session;
-  if (!own?.roles || ageMs(rights_read_ms) < rights_interval_ms) return;
+  if (!own || ageMs(rights_read_ms) < rights_interval_ms) return;
   rights_read_ms = Date.now();
   const response = await fetchWithin(`${base}/v1/whoami`, poll_timeout_ms);
   if (!response.ok) return;

@@ -7,7 +7,7 @@ import { errorOf, hasReason, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import { inStore, jsonRequest } from "cairn-client/requests";
 import { ageMs } from "./clock";
-import type { NewToken } from "./api";
+import { revokeTokenRequest, type NewToken } from "./api";
 import { home_base, home_path, ownKey } from "../base/home";
 import { chosen_store, landOn } from "../base/place";
 import { fetchThere } from "./reach";
@@ -18,9 +18,13 @@ import { Store, useStore } from "../base/store";
 export interface Session {
   token: string;
   name: string;
+  /** They can change during the session. */
   grants: Grant[];
-  /** Only a user has roles. Its grants can change during the session. */
+  /** Only a user has roles. */
   roles?: string[];
+  /** Only a person from an identity provider has an issuer. `id` is then that of the sign-in. */
+  issuer?: string;
+  id?: string;
   /** The only store that the token can use. Missing: it is a token of the default store. */
   store?: string;
   since_ms: number;
@@ -51,6 +55,9 @@ const renew_spread_ms = 2 * 60_000;
 const retry_after_ms = 20_000;
 const check_interval_ms = 5000;
 const answer_max_ms = 5000;
+// The node has to wait for the identity provider.
+const redeem_max_ms = 20_000;
+const revoke_max_ms = 2000;
 // A member may hear of a new token a little later than the node that made it.
 const new_for_ms = 5000;
 const new_wait_ms = 300;
@@ -75,7 +82,8 @@ export function useGrants(): Grants {
 
 /** The word for what gives this person their rights, as in "Your token can't…". */
 export function credentialWord(): string {
-  return session.get().session?.roles ? "account" : "token";
+  const own = session.get().session;
+  return own?.roles || own?.issuer ? "account" : "token";
 }
 
 type Rights = Pick<Session, "grants" | "roles">;
@@ -130,8 +138,9 @@ function mayTakeOver(next: Session): boolean {
   if (is_signed_out) return false;
   if (!has_data) return true;
   if ((chosen_store ?? next.store ?? "default") !== storeName()) return false;
-  // Two tokens can have the same name. The grants of a token never change.
-  return !last || (identityOf(last) === identityOf(next) && (next.roles !== undefined || grantsText(last.grants) === grantsText(next.grants)));
+  // Two tokens can have the same name, unlike two users or people.
+  const is_unique = next.roles !== undefined || next.issuer !== undefined;
+  return !last || (identityOf(last) === identityOf(next) && (is_unique || grantsText(last.grants) === grantsText(next.grants)));
 }
 
 function currentToken(): string | undefined {
@@ -169,13 +178,29 @@ function requestOwn(method: string, token: string | undefined): RequestInit {
   return { method, headers, cache: "no-store", signal: AbortSignal.timeout(answer_max_ms) };
 }
 
+/** Undefined: the node doesn't know the token. */
+async function describe(token: string): Promise<Session | undefined> {
+  const response = await fetchThere(`${home_base}/v1/whoami`, requestOwn("GET", token));
+  return response.ok ? (parseJson(await response.text()) as { token?: Session }).token : undefined;
+}
+
+/** Like begin(). If the grants differ, it first checks whether the page's own token was changed since the last poll. */
+async function adopt(next: Session): Promise<void> {
+  const last = session.get().session;
+  if (last && identityOf(last) === identityOf(next) && !mayTakeOver(next)) {
+    // Without a response, the page is loaded again, which is safe.
+    const known = await describe(last.token).catch(() => undefined);
+    if (known) updateRights(last.token, known);
+  }
+  begin(next);
+}
+
 /** Null: the node doesn't know the token. */
 async function provisionalSession(token: string): Promise<Session | null> {
-  const response = await fetchThere(`${home_base}/v1/whoami`, requestOwn("GET", token));
-  const known = response.ok ? (parseJson(await response.text()) as { token?: Session }).token : undefined;
+  const known = await describe(token);
   if (!known) return null;
   const store = known.store === "default" ? undefined : known.store;
-  return { token, name: known.name, ...rightsOf(known), store, since_ms: Date.now(), provisional: true };
+  return { token, name: known.name, issuer: known.issuer, id: known.id, ...rightsOf(known), store, since_ms: Date.now(), provisional: true };
 }
 
 /** Signs in with an access token; without one the cookie has to do. */
@@ -198,15 +223,16 @@ export async function signIn(token?: string): Promise<void> {
   if (token) clearSignOutMark();
   const made = parseJson(await response.text()) as Session;
   const next = { ...made, ...rightsOf(made), since_ms: Date.now() };
-  begin(next);
+  await adopt(next);
   if (!session.get().is_signed_out) channel?.postMessage(next);
 }
 
-/** Exchanges a user's password for its token. Undefined: authentication is off. */
-export async function userToken(name: string, password: string, store: string | undefined): Promise<string | undefined> {
-  const { path, headers, body } = jsonRequest("POST", `/v1/authenticate?timeout=${answer_max_ms - 1000}ms`, { name, password });
-  const response = await fetchThere(home_base + inStore(path, store), { ...requestOwn("POST", undefined), headers, body });
-  if (response.status === 409) return undefined;
+/** Exchanges a user's password or a provider's code for a token. Undefined: authentication is off. */
+export async function authenticate(proof: Record<string, string>, store: string | undefined): Promise<string | undefined> {
+  const limit_ms = "issuer" in proof ? redeem_max_ms : answer_max_ms;
+  const { path, headers, body } = jsonRequest("POST", `/v1/authenticate?timeout=${limit_ms - 1000}ms`, proof);
+  const response = await fetchThere(home_base + inStore(path, store), { method: "POST", headers, body, signal: AbortSignal.timeout(limit_ms) });
+  if (response.status === 409 && !("issuer" in proof)) return undefined;
   if (!response.ok) throw await errorOf(response);
   return ((await response.json()) as { token: string }).token;
 }
@@ -297,12 +323,23 @@ async function finishSignOut(): Promise<void> {
   if (response?.ok || response?.status === 401) clearSignOutMark();
 }
 
+/** Tries each node until one responds. If none does, the sign-in expires unused, because no page has kept its secret. */
+async function revokeSignIn({ issuer, id, token }: Session, bases: string[]): Promise<void> {
+  if (!issuer || !id) return;
+  for (const base of [home_base, ...bases]) {
+    const init = { method: "DELETE", headers: { Authorization: `Bearer ${token}` }, signal: AbortSignal.timeout(revoke_max_ms) };
+    if (await fetchThere(base + revokeTokenRequest(id).path, init).catch(() => null)) return;
+  }
+}
+
 /** Here and in all other tabs, whether or not a node responds. `bases` are the addresses of the other members. */
 export async function signOut(bases: string[]): Promise<void> {
   markSignOut(bases);
   // All tabs must know first. A tab that gets a 401 before that would keep its draft.
   channel?.postMessage(null);
   session.update({ is_signed_out: true });
+  const own = session.get().session;
+  if (own) await revokeSignIn(own, bases);
   await finishSignOut();
   session.update({ status: "ended" });
 }
@@ -320,7 +357,7 @@ async function renewInTime(): Promise<void> {
 export function startSession(): () => void {
   channel = new BroadcastChannel(ownKey("cairn-session"));
   channel.onmessage = ({ data }: MessageEvent<Session | null>) => {
-    if (data) begin(data);
+    if (data) void adopt(data);
     else if (has_data || currentToken()) session.update({ status: "ended", is_signed_out: true });
   };
   const timer = setInterval(() => void renewInTime(), check_interval_ms);

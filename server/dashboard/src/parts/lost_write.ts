@@ -2,8 +2,8 @@
 import type { PastChange } from "cairn-client/changes";
 import type { PlannedChange } from "cairn-client/plans";
 import { isSameValue } from "../base/bytes";
+import { readOwnAuthor } from "../connection/author";
 import { cairn } from "../connection/connection";
-import { session } from "../connection/session";
 import { commonFolder } from "../base/name_lists";
 
 interface IntendedChange extends PlannedChange {
@@ -41,7 +41,7 @@ export async function findWrite({ changes, is_step, comment, since, is_forced }:
   const names = [...planned.keys()];
   // A token may have the right to one name without its folder.
   const prefix = names.length === 1 ? names[0] : commonFolder(names);
-  const by = session.get().session?.name || undefined;
+  const by = await readOwnAuthor(signal);
   let index: number | undefined;
   // The oldest one counts: any earlier change of its names would have made the write fail.
   for await (const change of cairn.changes({ prefix, since, by, signal })) {

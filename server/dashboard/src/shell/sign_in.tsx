@@ -8,8 +8,9 @@ import { hasDraft, readHandover } from "../connection/handover";
 import { Confirm } from "../parts/dialog";
 import { clock, counted } from "../base/format";
 import { grantsText } from "../connection/rights";
-import { currentStore, session, session_ms, signIn, signOut, userToken } from "../connection/session";
+import { authenticate, currentStore, session, session_ms, signIn, signOut } from "../connection/session";
 import { useStore } from "../base/store";
+import { IssuerSignIn } from "./issuer_sign_in";
 import { NodeLinks } from "./other_nodes";
 import { handoverText } from "./session_end";
 
@@ -37,7 +38,7 @@ async function submitPassword(fields: FormData): Promise<string> {
   if (!name || !password) return "Enter a user name and a password.";
   let token: string | undefined;
   try {
-    token = await userToken(name, password, store.trim() || undefined);
+    token = await authenticate({ name, password }, store.trim() || undefined);
   } catch (error) {
     if (hasReason(error, "invalid_password")) return "The user name, the password or the store is wrong.";
     throw error;
@@ -140,6 +141,7 @@ export function SignInPage() {
       <h2>Sign in to this cluster</h2>
       <p class="mono">{location.host}</p>
       {handover && <p role="status">{handoverText(handover)}</p>}
+      <IssuerSignIn />
       <p class="note">An administrator can create an access token for you. If you have a user name, you can use its password instead.</p>
       <SignInForm />
     </section>

@@ -11,12 +11,13 @@ import { Confirm } from "../parts/dialog";
 import { useQuestionOnLeaving } from "../base/place";
 import { fetchThere } from "../connection/reach";
 import { currentStore, session, signInWithFirst, useManagesCluster } from "../connection/session";
-import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { visibleLine } from "../base/bytes";
 import { grantsText } from "../connection/rights";
-import { grantsOf, prefixWarning, type GrantDraft } from "./grant_drafts";
-import "./tokens.css";
+import { BindingFields, claimsOf, no_binding, type BindingDraft } from "./claim_fields";
+import { grantsOfAccess, type AccessDraft } from "./grant_drafts";
+import { AccessFields, Field, new_grant } from "./token_fields";
+import { claimsText } from "./token_text";
 
 /** Also when the answer was lost, authentication may be on: then nobody has a token. */
 const lost_answer_text =
@@ -32,87 +33,24 @@ async function createFirst(request: Request): Promise<NewToken> {
   }
 }
 
-const new_grant: GrantDraft = { prefix: null, access: "read", limit: "" };
-
-interface FieldProps {
-  label: string;
-  placeholder: string;
-  value: string;
-  /** With it, the field is short. */
-  example?: string;
-  onChange(value: string): void;
-}
-
-function Field({ label, placeholder, value, example, onChange }: FieldProps) {
-  return (
-    <label>
-      {label}{" "}
-      <input
-        class={example && "short"}
-        title={example && `Such as ${example}`}
-        placeholder={placeholder}
-        value={value}
-        onInput={(event) => onChange(event.currentTarget.value)}
-      />
-    </label>
-  );
-}
-
-function GrantFields({ grants, onChange }: { grants: GrantDraft[]; onChange(grants: GrantDraft[]): void }) {
-  const change = (at: number, part: Partial<GrantDraft>) =>
-    onChange(grants.map((grant, i) => (i === at ? { ...grant, ...part } : grant)));
-  return (
-    <>
-      {grants.map(({ prefix, access, limit }, at) => (
-        <div key={at} class="fields grant">
-          <Field label="Prefix" placeholder={prefix === "" ? "all names" : "such as app/"} value={prefix ?? ""} onChange={(text) => change(at, { prefix: text || null })} />
-          <label class="check">
-            <input type="checkbox" checked={prefix === ""} onChange={() => change(at, { prefix: prefix === "" ? null : "" })} /> All names
-          </label>
-          <label>
-            Access{" "}
-            <select
-              value={access}
-              onChange={(event) => change(at, { access: event.currentTarget.value as GrantDraft["access"] })}
-            >
-              <option value="read">read</option>
-              <option value="write">read and write</option>
-            </select>
-          </label>
-          {access === "write" && (
-            <Field
-              label="Size limit"
-              placeholder="none"
-              example="50MB or 1GiB"
-              value={limit}
-              onChange={(text) => change(at, { limit: text })}
-            />
-          )}
-          <button
-            type="button"
-            class="quiet icon"
-            title="Remove"
-            aria-label={prefix === null ? "Remove the empty row" : `Remove access to ${prefix || "all names"}`}
-            onClick={() => onChange(grants.filter((_, i) => i !== at))}
-          >
-            <Sign name="close" />
-          </button>
-        </div>
-      ))}
-      {grants.map(({ prefix }) => prefixWarning(prefix ?? "")).map((text, at) => text && <p key={at} class="warn" role="status">{text}</p>)}
-      <button type="button" class="quiet" onClick={() => onChange([...grants, new_grant])}>
-        Add prefix
-      </button>
-    </>
-  );
-}
-
 function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
   const { base } = useStore(connection);
   const prefix = made.grants.find((grant) => grant.prefix)?.prefix;
   const is_for_backups = made.grants.every(({ access }) => access === "backup");
   const path = is_for_backups ? "/v1/cluster/backup" : withQuery("/v1/values", { prefix });
   const example = () => curlLine(base, { method: "GET", path }) + (is_for_backups ? " -o cairn.backup" : "");
+  const { token } = made;
+  if (token === undefined) {
+    return (
+      <>
+        <p>Access: {visibleLine(grantsText(made.grants))}</p>
+        <p>
+          This token has no secret. It applies to each identity from {made.issuer} with {visibleLine(claimsText(made))}. People who are signed in get it at
+          their next sign-in.
+        </p>
+      </>
+    );
+  }
   return (
     <>
       <p>Access: {visibleLine(grantsText(made.grants))}</p>
@@ -120,9 +58,9 @@ function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
         Copy the token and keep it safe. <b>It is not shown again.</b>
       </p>
       <pre tabIndex={0} aria-label="Token" onCopy={onCopied}>
-        {made.token}
+        {token}
       </pre>
-      <CopyButton text={() => made.token} label="Copy token" onCopied={onCopied} />
+      <CopyButton text={() => token} label="Copy token" onCopied={onCopied} />
       <p>Clients send it as a bearer token. With the token in the environment variable CAIRN_TOKEN:</p>
       <pre tabIndex={0} aria-label="Example">
         {example()}
@@ -132,17 +70,13 @@ function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
   );
 }
 
-interface TokenDraft {
+interface TokenDraft extends AccessDraft, BindingDraft {
   name: string;
-  is_admin: boolean;
-  prefixes: GrantDraft[];
-  may_back_up: boolean;
   certificate: string;
   ttl: string;
 }
 
 function TokenForm({ first, draft, onChange }: { first: boolean; draft: TokenDraft; onChange(change: Partial<TokenDraft>): void }) {
-  const { is_admin, may_back_up } = draft;
   const manages_cluster = useManagesCluster();
   return (
     <>
@@ -156,20 +90,9 @@ function TokenForm({ first, draft, onChange }: { first: boolean; draft: TokenDra
         <Field label="Name" placeholder="who uses it" value={draft.name} onChange={(name) => onChange({ name })} />
         {!first && <Field label="Expires after" placeholder="never" example="12h or 90d" value={draft.ttl} onChange={(ttl) => onChange({ ttl })} />}
       </div>
-      {!first && (
-        <label class="check">
-          <input type="checkbox" checked={is_admin} onChange={() => onChange({ is_admin: !is_admin })} /> Administrator: all values,
-          {currentStore() ? " backups and tokens of this store" : " members, backups and tokens"}
-        </label>
-      )}
-      {!is_admin && (
-        <label class="check">
-          <input type="checkbox" checked={may_back_up} onChange={() => onChange({ may_back_up: !may_back_up })} /> Download backups,
-          which contain all values
-        </label>
-      )}
-      {!is_admin && <GrantFields grants={draft.prefixes} onChange={(prefixes) => onChange({ prefixes })} />}
-      {!first && manages_cluster && (
+      {!first && <BindingFields draft={draft} onChange={onChange} />}
+      {!first && <AccessFields draft={draft} onChange={onChange} />}
+      {!first && manages_cluster && !draft.issuer && (
         <div class="fields">
           <Field
             label="Client certificate (optional)"
@@ -198,22 +121,24 @@ function RevokeUnwanted({ made, onKeep, onClose }: { made: NewToken; onKeep(): v
 }
 
 export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(): void }) {
-  const [draft, setDraft] = useState({ name: first ? "admin" : "", is_admin: first, prefixes: [new_grant], may_back_up: false, certificate: "", ttl: "" });
+  const [draft, setDraft] = useState<TokenDraft>({ ...no_binding, name: first ? "admin" : "", is_admin: first, prefixes: [new_grant], may_back_up: false, certificate: "", ttl: "" });
   const [made, setMade] = useState<NewToken | null>(null);
   const [is_sent, setSent] = useState(false);
   const [cancelled, setCancelled] = useState(false);
   const [copied, setCopied] = useState(false);
   const [warned, setWarned] = useState(false);
   const store = first ? undefined : currentStore();
+  const is_uncopied = made?.token !== undefined && !copied;
   const objectToLeaving = () => (is_sent ? setCancelled(true) : setWarned(true));
   useQuestionOnLeaving(is_sent, () => setCancelled(true));
-  useQuestionOnLeaving(made !== null && !copied, () => setWarned(true));
+  useQuestionOnLeaving(is_uncopied, () => setWarned(true));
   useEffect(() => () => void (first && session.update({ shows_first_token: false })), []);
 
   const create = async () => {
     if (!draft.name.trim()) throw new Error("Enter a name.");
-    const grants = draft.is_admin ? [{ access: "admin" as const }] : grantsOf(draft.prefixes, draft.may_back_up);
-    const request = createTokenRequest(draft.name.trim(), grants, draft.ttl.trim(), draft.certificate.trim());
+    const certificate = draft.certificate.trim();
+    const holder = draft.issuer ? { issuer: draft.issuer, claims: claimsOf(draft.claims) } : certificate ? { certificate } : {};
+    const request = createTokenRequest(draft.name.trim(), grantsOfAccess(draft), draft.ttl.trim(), holder);
     if (first) session.update({ shows_first_token: true });
     setSent(true);
     setCancelled(false);
@@ -228,7 +153,7 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
         action="Create"
         scope={first ? "cluster" : "store"}
         stays
-        onClose={() => (is_sent || (made && !copied && !warned) ? objectToLeaving() : onClose())}
+        onClose={() => (is_sent || (is_uncopied && !warned) ? objectToLeaving() : onClose())}
         run={create}
       >
         {made ? <Created made={made} onCopied={() => setCopied(true)} /> : <TokenForm first={first} draft={draft} onChange={(change) => setDraft({ ...draft, ...change })} />}

@@ -1,4 +1,4 @@
-// The grants of a new token, from what was typed. Pure.
+// The grants of a token, to and from what is typed. Pure.
 import type { Grant } from "../connection/rights";
 
 export interface GrantDraft {
@@ -34,4 +34,37 @@ export function grantsOf(drafts: readonly GrantDraft[], may_back_up: boolean): G
   if (may_back_up) grants.push({ access: "backup" });
   if (grants.length === 0) throw new Error("Add a prefix, or allow backups.");
   return grants;
+}
+
+export interface AccessDraft {
+  is_admin: boolean;
+  may_back_up: boolean;
+  prefixes: GrantDraft[];
+  /** The token was an administrator with prefixes, whose size limits apply to it too. */
+  has_admin_prefixes?: boolean;
+  /** Missing: the token never had this grant, and the form doesn't offer it. */
+  may_back_up_all?: boolean;
+}
+
+/** Unlike sizeText(), this never rounds, so saving a form keeps its limits. */
+function exactSize(bytes: number): string {
+  const units = [["GiB", 2 ** 30], ["GB", 1e9], ["MiB", 2 ** 20], ["MB", 1e6], ["KiB", 2 ** 10], ["KB", 1e3]] as const;
+  const [unit, size] = units.find(([, each]) => bytes % each === 0) ?? ["", 1];
+  return `${bytes / size}${unit}`;
+}
+
+export function accessDraftOf(grants: readonly Grant[]): AccessDraft {
+  const has = (wanted: Grant["access"]) => grants.some(({ access }) => access === wanted);
+  const prefixes = grants.flatMap(({ access, prefix = "", max_bytes }) =>
+    access === "read" || access === "write" ? [{ prefix, access, limit: max_bytes ? exactSize(max_bytes) : "" }] : [],
+  );
+  const has_admin_prefixes = has("admin") && prefixes.length > 0;
+  return { is_admin: has("admin"), may_back_up: has("backup"), prefixes, has_admin_prefixes, may_back_up_all: has("backup_all_stores") || undefined };
+}
+
+/** Throws for an incomplete form. */
+export function grantsOfAccess({ is_admin, may_back_up, prefixes, has_admin_prefixes, may_back_up_all }: AccessDraft): Grant[] {
+  if (!is_admin && !may_back_up_all) return grantsOf(prefixes, may_back_up);
+  if (is_admin) return [{ access: "admin" }, ...(has_admin_prefixes && prefixes.length > 0 ? grantsOf(prefixes, false) : [])];
+  return [...(prefixes.length > 0 || may_back_up ? grantsOf(prefixes, may_back_up) : []), { access: "backup_all_stores" }];
 }

@@ -1,7 +1,9 @@
 // The access tokens of the store, for administrators.
+import { Fragment } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { isMissing } from "cairn-client/error";
 import { createTokenRequest, problemText, revokeTokenRequest, tokensRequest, type Token } from "../connection/api";
+import { readOwnAuthor } from "../connection/author";
 import { visibleLine, visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
@@ -16,6 +18,9 @@ import { session, useGrants } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { VirtualList, type Column } from "../parts/virtual_list";
+import { useRead } from "../parts/use_read";
+import { EditTokenDialog } from "./edit_token";
+import { claimsText, expiryText, holderText } from "./token_text";
 import { useUsers, UsersPanel, type Users } from "./users_panel";
 import { place, useCreateRequest } from "../base/place";
 
@@ -27,7 +32,7 @@ const columns: Column[] = [
 ];
 
 function Row({ token }: { token: Token }) {
-  const access = visibleLine(grantsText(token.grants) + (token.certificate ? ` · certificate ${token.certificate}` : ""));
+  const access = visibleLine([grantsText(token.grants), holderText(token)].filter(Boolean).join(" · "));
   return (
     <>
       <NameCell name={token.name} />
@@ -44,14 +49,48 @@ function Row({ token }: { token: Token }) {
   );
 }
 
-/** What it allows, and how to make it invalid. */
-function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
+/** `tokens` supplies the names of the tokens that a sign-in matches. */
+function TokenDetails({ token, tokens }: { token: Token; tokens: Token[] }) {
+  const matched = tokens.filter(({ id }) => token.matches?.includes(id)).map(({ name }) => name);
+  const details = [
+    ["Access", grantsText(token.grants)],
+    ["Client certificate", token.certificate],
+    ["Issuer", token.issuer],
+    ["Claims", claimsText(token)],
+    ["Rights from", matched.join(", ")],
+    ["Expires", expiryText(token)],
+  ] as const;
+  return (
+    <dl class="details">
+      {details.map(([term, text]) => text && (
+        <Fragment key={term}>
+          <dt>{term}</dt>
+          <dd>{visibleLine(text)}</dd>
+        </Fragment>
+      ))}
+      <dt>Id</dt>
+      <dd class="mono">{token.id}</dd>
+    </dl>
+  );
+}
+
+function revocationText({ signed_in, issuer }: Token): string {
+  if (signed_in) return "If you revoke it, its sessions and streams end at once. The person can sign in again while a token matches their claims.";
+  if (issuer) return "If you revoke it, the identities with these claims lose its rights on every node at once.";
+  return "If you revoke it, its requests get status 401 on every node at once, and its streams end.";
+}
+
+/** What it allows, and how to change or revoke it. */
+function TokenDialog({ token, tokens, onClose }: { token: Token; tokens: Token[]; onClose(): void }) {
   const { base } = useStore(connection);
   const { session: own } = useStore(session);
+  const author = useRead(null, readOwnAuthor).result;
+  const [is_editing, setEditing] = useState(false);
+  if (is_editing) return <EditTokenDialog token={token} onClose={onClose} />;
   const request = revokeTokenRequest(token.id);
   return (
     <Confirm
-      title={`Token ${visibleName(token.name)}`}
+      title={`${token.signed_in ? "Sign-in of" : "Token"} ${visibleName(token.name)}`}
       action="Revoke"
       dangerous
       onClose={onClose}
@@ -62,27 +101,19 @@ function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
           if (!isMissing(error)) throw error;
           return "The token was already revoked or has expired.";
         }
-        return "Token revoked.";
+        return token.signed_in ? "Sign-in revoked." : "Token revoked.";
       }}
     >
-      <dl class="details">
-        <dt>Access</dt>
-        <dd>{visibleLine(grantsText(token.grants))}</dd>
-        {token.certificate && (
-          <>
-            <dt>Client certificate</dt>
-            <dd>{visibleName(token.certificate)}</dd>
-          </>
-        )}
-        <dt>Expires</dt>
-        <dd>{token.expire ? new Date(token.expire).toLocaleString("en-GB") : "never"}</dd>
-        <dt>Id</dt>
-        <dd class="mono">{token.id}</dd>
-      </dl>
+      <TokenDetails token={token} tokens={tokens} />
       <p>
-        If you revoke it, its requests get status 401 on every node at once, and its streams end.
-        {own?.name === token.name && !own.roles && " If you are signed in with it, you are signed out."}
+        {revocationText(token)}
+        {author === token.name && !own?.roles && " If you are signed in with it, you are signed out."}
       </p>
+      {!token.signed_in && (
+        <button type="button" onClick={() => setEditing(true)}>
+          Edit…
+        </button>
+      )}{" "}
       <CopyButton text={() => curlLine(base, request)} />
     </Confirm>
   );
@@ -155,6 +186,11 @@ function AuthenticationOff({ onCreate }: { onCreate(): void }) {
   );
 }
 
+function countText(tokens: Token[]): string {
+  const sign_ins = tokens.filter(({ signed_in }) => signed_in).length;
+  return counted(tokens.length - sign_ins, "token") + (sign_ins > 0 ? ` · ${counted(sign_ins, "sign-in")}` : "");
+}
+
 function TokensPanel({ users }: { users: Users | null }) {
   const { status } = useStore(session);
   const [asked, setAsked] = useState<"first" | "another" | Token | null>(null);
@@ -163,7 +199,7 @@ function TokensPanel({ users }: { users: Users | null }) {
   useCreateRequest(() => setAsked(status === "open" ? "first" : "another"));
   const wanted = search.toLowerCase();
   const shown = useMemo(
-    () => tokens.filter(({ name, id }) => name.toLowerCase().includes(wanted) || id.startsWith(wanted)),
+    () => tokens.filter((token) => `${token.name}\n${holderText(token)}`.toLowerCase().includes(wanted) || token.id.startsWith(wanted)),
     [tokens, wanted],
   );
   const close = () => {
@@ -178,7 +214,7 @@ function TokensPanel({ users }: { users: Users | null }) {
         <>
           <div class="bar place-bar">
             <p class={problem ? "bad" : "note"} role="status">
-              {problem || (at_ms ? `${counted(tokens.length, "token")} · loaded at ${clock(at_ms)}` : "Loading…")}
+              {problem || (at_ms ? `${countText(tokens)} · loaded at ${clock(at_ms)}` : "Loading…")}
             </p>
             <label class="search">
               <Sign name="search" />
@@ -203,7 +239,7 @@ function TokensPanel({ users }: { users: Users | null }) {
         </>
       )}
       {(asked === "first" || asked === "another") && <CreateTokenDialog first={asked === "first"} onClose={close} />}
-      {asked !== null && typeof asked === "object" && <TokenDialog token={asked} onClose={close} />}
+      {asked !== null && typeof asked === "object" && <TokenDialog token={asked} tokens={tokens} onClose={close} />}
     </section>
   );
 }
