@@ -32,7 +32,7 @@ async function begin(browser, has_provider) {
   if (has_provider) {
     await until(
       "the node knows the provider",
-      async () => (await api("GET", "/v1/issuers")).issuers[0].authorization_endpoint,
+      async () => (await (await fetch(`${base}/v1/issuers`)).json()).issuers[0].authorization_endpoint,
     );
   }
   return { base, token, provider, client, api, listed, visit, visitWith };
