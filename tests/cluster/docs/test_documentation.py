@@ -11,6 +11,7 @@ import shutil
 import urllib.parse
 
 import cluster as harness
+import issuers
 import manual
 from manual_pages import GUIDES, REFERENCE, install_client
 
@@ -33,7 +34,7 @@ def test_every_command_is_run_by_a_test():
             if block.language in manual.LANGUAGES:
                 assert block.reason or block in covered, f"{where}: no test runs this block, and it doesn't say why"
             else:
-                assert block.language in ("text", "json"), f"{where}: write commands in one of {manual.LANGUAGES}"
+                assert block.language in ("text", "json", "toml"), f"{where}: write commands in one of {manual.LANGUAGES}"
                 assert not re.search(r"^(cairn|curl|ssh|systemctl) ", block.text, re.MULTILINE), f"{where} has commands"
 
 
@@ -154,6 +155,29 @@ def test_stores(make_cluster, directory):
     client = cluster.nodes[0].client()
     assert [store["name"] for store in client.request("GET", "/v1/stores").json["stores"]] == ["default", "shop"]
     assert client.get("greeting").status == 404
+
+
+def test_changing_a_token(make_cluster, directory):
+    cluster = make_cluster(3).require_tokens()
+    for heading in ("Create a token", "Change a token's rights"):
+        os.mkdir(own := os.path.join(directory, heading[:6]))
+        follow_locally(cluster, own, [f"tokens.md#{heading}"], CAIRN_TOKEN=cluster.token)
+    tokens = cluster.nodes[0].client().request("GET", "/v1/tokens").json["tokens"]
+    (web,) = (token for token in tokens if token["name"] == "web")
+    assert {grant["prefix"]: grant["access"] for grant in web["grants"]} == {"flags/": "read", "sessions/": "write"}
+
+
+@manual.covers("identities.md")
+def test_identities(make_cluster, directory):
+    with issuers.StandInIssuer() as github, issuers.StandInIssuer() as pods, issuers.StandInIssuer() as company:
+        file = issuers.write_issuers(directory, github=github.settings(), kubernetes=pods.settings(),
+                                     company=company.settings())
+        cluster = make_cluster(3, options=["--issuers", file]).require_tokens()
+        jwt = github.sign({"sub": "repo:acme/app:ref:refs/heads/main", "repository_id": "456", "ref": "refs/heads/main"})
+        follow_locally(cluster, directory, ["identities.md"], CAIRN_TOKEN=cluster.token, jwt=jwt)
+        client = cluster.nodes[0].client()
+        for other in (pods.sign({"sub": "system:serviceaccount:shop:web"}), company.sign({"groups": ["dev", "ops"]})):
+            assert client.request("GET", "/v1/raw/app/color", headers={"Authorization": f"Bearer {other}"}).body == b"blue"
 
 
 @manual.covers("history.md")
