@@ -124,7 +124,9 @@ def test_streams_end_when_the_jwt_expires(make_cluster: MakeCluster, directory: 
             for stream in streams:
                 check_ends(stream)
                 assert expires <= time.time() < expires + 2 * harness.slowness
-            assert etcd.error_of(watch.receive).code == etcd.UNAUTHENTICATED
+            # etcd's clients resume a watch only after this code, and then send their new JWT.
+            assert etcd.error_of(watch.receive).code == etcd.UNAVAILABLE
+            assert etcd.error_of(lambda: grpc.get("a")).code == etcd.UNAUTHENTICATED
         assert socket.hear() is None and socket.close_code == 1008
         assert "exp" in expect(client.get("a"), 401, "invalid_token").json["detail"]
         expect(poll(), 401)
@@ -153,7 +155,8 @@ def test_streams_follow_the_tokens_that_match(make_cluster: MakeCluster, directo
             revoke(site.admin, second)
             expect(update(site.admin, third, ttl="100ms"), 200)
             check_ends(both)
-            assert etcd.error_of(watch.receive).code == etcd.UNAUTHENTICATED
+            assert etcd.error_of(watch.receive).code == etcd.UNAVAILABLE
+            assert etcd.error_of(lambda: grpc.get("both")).code == etcd.UNAUTHENTICATED
         expect(client.get("c"), 401, "invalid_token")
 
 

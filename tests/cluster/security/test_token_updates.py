@@ -127,7 +127,8 @@ def test_a_demoted_administrator_loses_other_stores(token_cluster: harness.Clust
     token = create(node.client(), "deputy", "admin")
     stream = store.on(node).stream("/v1/events/a", bearer(token["token"]))
     expect(update(node.client(), token, "write "), 200)
-    check_ends(stream)
+    store.write("a", "hidden")
+    assert "hidden" not in str(stores.rest_of(stream))
     assert holder(node, token["token"], "demoted").put("a", "2").status in (403, 404)
     expect(holder(node, token["token"]).request("GET", "/v1/tokens"), 403)
 
