@@ -321,7 +321,9 @@ bool grows_tokens(std::string_view command) {
     server::v1::Command parsed;
     return changes_tokens(command) &&
            parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&
-           (parsed.has_users() ? grows_users(parsed.users()) : parsed.tokens().create_size() > 0);
+           (parsed.has_users()
+                ? grows_users(parsed.users())
+                : parsed.tokens().create_size() > 0 || parsed.tokens().update().grants_size() > 0);
 }
 
 bool needs_room(std::string_view command) {

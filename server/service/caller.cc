@@ -79,6 +79,12 @@ void Caller::set_verdict(std::string_view jwt, const JwtVerdict& verdict, const 
     }
 }
 
+bool Caller::has_known_issuer(const fsm::Token& token) const {
+    return !token.bound || (issuers_ != nullptr &&
+                            std::ranges::count(issuers_->list(), token.bound->front()->issuer,
+                                               &IssuerInfo::name) > 0);
+}
+
 bool Caller::has_valid_jwt() const {
     return jwt_ && jwt_->is_valid(system_clock().utc_ns());
 }
@@ -90,7 +96,8 @@ void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
     // A new token makes every stream refresh its caller, and searching all stores takes too long.
     const std::shared_ptr<const VisibleStore> home =
         has_same_credentials && home_ != nullptr ? access_->find(home_->name) : nullptr;
-    if (home && home->tokens == home_->tokens && (!is_jwt_ || has_valid_jwt()) &&
+    if (home && home->tokens == home_->tokens &&
+        (is_jwt_ ? has_valid_jwt() : has_known_issuer(*token_)) &&
         (credentials_ || access_->certificates == before->certificates) &&
         access_->cluster_tokens && access_->cluster_tokens->requires_credentials()) {
         home_ = home.get();
@@ -124,7 +131,8 @@ void Caller::authenticate() {
     } else if (is_jwt_) {
         authenticate_by_jwt();
     } else if (const fsm::Token* const sent = find(*credentials_);
-               sent != nullptr && sent->kind != fsm::Token::Kind::login) {
+               sent != nullptr && sent->kind != fsm::Token::Kind::login &&
+               has_known_issuer(*sent)) {
         token_ = sent;
         home_ = &home_of(*sent);
     }
@@ -286,9 +294,11 @@ fsm::TokenId Caller::authority() const {
 }
 
 std::string Caller::author() const {
-    return token_ == nullptr                ? ""
-           : is_visitor() && !token_->bound ? author_from(cluster_authors, token_->name)
-                                            : token_->name;
+    // Until all nodes name a visitor alike, `undo --last` would miss the writes through the others.
+    const bool is_named_apart = is_visitor() && store_->view->version >= fsm::identities_version;
+    return token_ == nullptr                  ? ""
+           : is_named_apart && !token_->bound ? author_from(cluster_authors, token_->name)
+                                              : token_->name;
 }
 
 UserId Caller::user(std::uint64_t address_key) const {

@@ -175,6 +175,8 @@ class Caller {
     void authenticate_by_certificate();
     void authenticate_by_jwt();
     bool has_valid_jwt() const;
+    // False for a sign-in whose issuer the operator has removed.
+    bool has_known_issuer(const fsm::Token& token) const;
     void find_store();
     // It is malformed or revoked.
     bool is_void(std::string_view secret) const;

@@ -56,7 +56,7 @@ Result<MatchedIdentity> match_identity(const AccessState& access,
                          store};
     };
     MatchedIdentity matched = match_in(fsm::default_store_name);
-    if (chosen && !(matched.token && matched.token->allows(fsm::Access::admin))) {
+    if (chosen && !(matched.token && matched.token->allows(fsm::Access::backup_all_stores))) {
         MatchedIdentity own = match_in(*chosen);
         matched = own.token ? std::move(own) : std::move(matched);
     }

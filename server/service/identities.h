@@ -31,9 +31,9 @@ struct MatchedIdentity {
     const VisibleStore* home = nullptr;  // in the AccessState
 };
 
-// An identity has the tokens of the chosen store, unless it administers the cluster. Without a
-// choice, no other store than `default` is searched: its administrators could otherwise attract
-// other teams' writes.
+// An identity has the tokens of the chosen store, unless it administers or backs up the
+// cluster. Without a choice, only `default` is searched, or the administrators of another store
+// could attract other teams' writes.
 Result<MatchedIdentity> match_identity(const AccessState& access,
                                        const std::optional<std::string>& chosen,
                                        const VerifiedJwt& jwt);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ctime>
 #include <set>
 #include <string>
 
@@ -138,7 +139,17 @@ Task Service::serve_charges(std::shared_ptr<Service> self) {
 }
 
 void Service::count(Context& context, const Claim& claim, RequestEnd end) const {
-    open_account(context);
+    const Caller& caller = context.caller;
+    const std::int64_t last_used_s = open_account(context)->activity.last_used_s();
+    // An operator must see that a bound token is in use. Once a second is enough for that.
+    if (caller.token() != nullptr && caller.token()->bound && last_used_s != std::time(nullptr)) {
+        const fsm::StoreId home = caller.is_tenant() ? caller.store_id() : fsm::default_store_id;
+        for (const std::shared_ptr<const fsm::Token>& token : *caller.token()->bound) {
+            pool()
+                .account_of(token->id, home)
+                ->activity.note_use(context.address, true, current_period());
+        }
+    }
     count_request(context, claim, end, busy_names_);
 }
 

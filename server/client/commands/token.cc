@@ -154,8 +154,7 @@ bool is_token_id(const std::string& text) {
 }
 
 // Returns the entry of the list with this id or name. `verb` completes "so none was".
-Json find_token(Session& session, const std::string& wanted, const char* verb) {
-    const auto list = call_or_throw(session, ListTokens());
+Json find_token(const auto& list, const std::string& wanted, const char* verb) {
     Json ids = Json::array();
     Json found;
     for (const Json& token : list->tokens) {
@@ -191,16 +190,37 @@ class RevokeTokenCommand final : public RequestCommand<RevokeToken> {
     }
 
     int run(Session& session) override {
-        if (!is_token_id(request_.id)) {
-            request_.id = string_of(find_token(session, request_.id, "revoked"), "id");
+        for (const std::string& id : ids_to_revoke(session)) {
+            request_.id = id;
+            const auto token = call(session.endpoints, request_);
+            if (const int status = report_response(
+                    session, token.asked, "revoked token " + server::printable(token->id) + "\n");
+                status != exit_done) {
+                return status;
+            }
         }
-        const auto token = call(session.endpoints, request_);
-        return report_response(session, token.asked,
-                               "revoked token " + server::printable(token->id) + "\n");
+        return exit_done;
+    }
+
+    // A person's name stands for all of that person's sign-ins.
+    std::vector<std::string> ids_to_revoke(Session& session) const {
+        if (is_token_id(request_.id)) {
+            return {request_.id};
+        }
+        std::vector<std::string> ids;
+        const auto list = call_or_throw(session, ListTokens());
+        for (const Json& token : list->tokens) {
+            if (string_of(token, "name") == request_.id && token.contains("signed_in") &&
+                is_token_id(string_of(token, "id"))) {
+                ids.push_back(string_of(token, "id"));
+            }
+        }
+        return ids.empty() ? std::vector{string_of(find_token(list, request_.id, "revoked"), "id")}
+                           : ids;
     }
 };
 
-// Returns 0 unless all write grants have the same limit.
+// Returns the limit that all write grants have; 0: none. Throws if they differ.
 std::uint64_t shared_write_limit(const Json& grants) {
     std::set<std::uint64_t> limits;
     for (const Json& grant : grants) {
@@ -208,7 +228,13 @@ std::uint64_t shared_write_limit(const Json& grants) {
             limits.insert(number_of(grant, "max_bytes"));
         }
     }
-    return limits.size() == 1 ? *limits.begin() : 0;
+    if (limits.size() > 1) {
+        throw Failure(
+            "the token's prefixes have different quotas, so the new one has none to inherit; add "
+            "--max-bytes for all of them, or set each in the dashboard",
+            exit_usage);
+    }
+    return limits.empty() ? 0 : *limits.begin();
 }
 
 // Returns false if there was none. A token can have a read and a write grant for one prefix.
@@ -264,7 +290,7 @@ class UpdateTokenCommand final : public ClusterCommand {
     int run(Session& session) override {
         constexpr int attempts_max = 30;
         for (int attempt = 1;; ++attempt) {
-            const Json token = find_token(session, token_, "changed");
+            const Json token = find_token(call_or_throw(session, ListTokens()), token_, "changed");
             token_ = request_.id = string_of(token, "id");
             request_.prev_revision = number_of(token, "revision");
             request_.grants = changes_grants() ? changed_grants(token) : Json();
@@ -307,7 +333,8 @@ class UpdateTokenCommand final : public ClusterCommand {
             erase_prefix_grants(grants, prefix);
             grants.emplace_back(with_bytes("prefix", prefix))["access"] = "write";
             // `token create --max-bytes` limits every prefix, so a new one must not escape that.
-            if (const std::uint64_t limit = shared_write_limit(old); limit != 0) {
+            if (const std::uint64_t limit = request_.max_bytes ? 0 : shared_write_limit(old);
+                limit != 0) {
                 grants.back()["max_bytes"] = limit;
             }
         }

@@ -165,8 +165,11 @@ Status status_for(const Problem& problem, const Caller& caller) {
         return {GrpcCode::invalid_argument, "etcdserver: user name is empty"};
     }
     // With users, a JWT may be one of etcd's own, whose client needs etcd's text to sign in again.
+    const auto has_users = [](const auto& store) {
+        return store->tokens && store->tokens->users().is_enabled();
+    };
     if (problem.status() == 401 && caller.has_sent_jwt() &&
-        !(caller.access().cluster_tokens && caller.access().cluster_tokens->users().is_enabled())) {
+        std::ranges::none_of(caller.access().stores, has_users)) {
         return {GrpcCode::unauthenticated, "cairn: " + problem.detail};
     }
     // After "invalid auth token", clients sign in and try again, which can't help a certificate.
