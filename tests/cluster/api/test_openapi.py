@@ -151,7 +151,7 @@ def test_parameters_are_those_of_the_document(cluster, name):
             if operation["operationId"] == "uploadPiece" and parameter != "offset":
                 value += "&offset=1"
             answer = ask(node, method, f"{where}?{parameter}={value}", body, headers)
-            if parameter in described:
+            if parameter in described or path == "/":  # an issuer's redirect to the page can have any parameter
                 assert answer.status != 400, (method, path, parameter, answer)
             else:
                 said = f'The query parameter "{parameter}" is not supported here.'
@@ -212,7 +212,7 @@ def last_event_id(cluster, operation, path, _right, name):
 def cairn_store(cluster, operation, path, right, name):
     body, headers, end = right.get(operation["operationId"], (None, {}, name if path.endswith("/") and path != "/" else ""))
     answer = ask(cluster.leader(), operation["method"], path + end, body, {**headers, "Cairn-Store": "missing"})
-    if operation["operationId"] in ("endSession", "getLivez", "getOpenApi", "getDashboardFile",
+    if operation["operationId"] in ("endSession", "getLivez", "getOpenApi", "getDashboardFile", "listIssuers",
                                     "getJavaScriptClient"):  # they are the same for all stores
         assert answer.status == ask(cluster.leader(), operation["method"], path + end, body, headers).status, answer
         return
@@ -246,6 +246,8 @@ def test_media_types_of_the_document_are_taken(cluster, name):
             target = path.partition("{")[0] + (right[operation["operationId"]][2] if "{" in path else "")
             answer = ask(cluster.leader(), method, target, body, {"Content-Type": media.replace("*/*", "image/png")})
             wanted = (409,) if operation["operationId"] in REFUSED else (200, 201)
+            if operation["operationId"] == "updateToken":
+                wanted = (404,)  # this cluster has no tokens, but the node has read the body
             assert answer.status in wanted, (method, path, media, answer)
         if described and "*/*" not in described:
             wrong = "text/plain" if method.upper() == "POST" else "text/html"

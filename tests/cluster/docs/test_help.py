@@ -117,6 +117,13 @@ def check_token(shell, example, client):
     assert "admin" in shell.run("cairn token list --token-file admin.token")
 
 
+def check_token_update(shell, example, _client):
+    shell.run("cairn token create shop --read old/ --token-file admin.token")
+    shell.run(f"{example} --token-file admin.token")
+    listed = shell.run("cairn token list --token-file admin.token")
+    assert "shared/" in listed and "old/" not in listed, listed
+
+
 # By their beginning. They run in this order on one node; None: it has a test of its own.
 EXAMPLES = {
     "cairn serve": None,
@@ -129,6 +136,7 @@ EXAMPLES = {
     "cairn events": check_events,
     "cairn certs": check_certs,
     "cairn token create admin": check_token,
+    "cairn token update": check_token_update,
 }
 
 

@@ -12,7 +12,7 @@ from stream_socket import Socket, text
 
 WRONG = "cairn_" + "x" * 43
 PUBLIC = {"getLivez", "getReadyz", "getOpenApi", "getPage", "getDashboardFile", "getJavaScriptClient", "beginSession", "endSession",
-          "authenticate"}
+          "authenticate", "listIssuers"}
 
 
 def client(node, token=None):
