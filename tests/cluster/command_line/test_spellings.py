@@ -27,7 +27,7 @@ KIND_OF_TYPE = {"DURATION": "duration", "AGE": "duration", "MS": "milliseconds",
                 "INDEX": "index", "MOMENT": "moment", "TIME": "moment in a pod", "HOST:PORT": "address", "URL": "endpoint"}
 OTHER_TYPES = {"COMMAND", "COMMON_NAME", "CONTEXT", "COUNT", "COUNT:TEXT", "CURSOR", "DIR", "DOMAIN", "FILE", "HEX",
                "HOST", "ID", "KEY", "LIST", "N", "NAME", "ORIGIN", "PATTERN", "PREFIX", "REMOTE", "STORE-NAME", "TEXT",
-               "TOKEN_NAME", "VARIABLE"}
+               "TOKEN_NAME", "VARIABLE", "PORT", "AUDIENCE", "NAME=VALUE", "ISSUER"}
 # The commands only name this option, so their help leaves it out.
 UNLISTED = [(("status",), Option("--endpoint", "HOST:PORT", ""))]
 # These commands check the option only if they have all that they require.

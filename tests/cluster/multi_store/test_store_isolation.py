@@ -16,7 +16,8 @@ from transports import READERS, WRITERS, Caller
 SECRET = "hush"  # in the name of the other store, and in all that it has
 WRITE_ALL = {"access": "write", "prefix": ""}
 ADMIN_TOKEN = {"name": "more", "grants": [{"access": "admin"}]}
-PUBLIC_ROUTES = ("get /livez", "get /readyz", "get /openapi.json", "get /", "get /dashboard/{file}", "get /cairn.js",
+PUBLIC_ROUTES = ("get /v1/issuers",
+                 "get /livez", "get /readyz", "get /openapi.json", "get /", "get /dashboard/{file}", "get /cairn.js",
                  "post /v1/authenticate", "delete /v1/session")
 
 
