@@ -172,7 +172,7 @@ identity_sources = files(
   'identity/issuer.cc',
   'identity/issuer_calls.cc',
   'identity/issuer_http.cc',
-  has_cjose ? 'identity/jose_cjose.cc' : 'identity/jose_jwt_cpp.cc',
+  'identity/jose.cc',
   'identity/jwt.cc',
   'identity/key_set.cc',
   'identity/shared_issuers.cc',

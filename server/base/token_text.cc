@@ -136,7 +136,7 @@ Expected<std::string> read_secret_file(const std::string& path, bool accepts_jwt
     if (!fault.empty() && !accepts_jwt) {
         return parse_error(std::move(fault));
     }
-    const Expected<std::string> text = start_of_token_file(path, bytes_max);
+    Expected<std::string> text = start_of_token_file(path, bytes_max);
     if (!fault.empty() && !(text && is_jwt_text(bare_token_text(*text)))) {
         return parse_error(std::move(fault));
     }

@@ -51,7 +51,7 @@ Error unknown_issuer_key(std::string_view key) {
 }
 
 Expected<> read_issuer_scopes(const toml::node& node, std::vector<std::string>& scopes) {
-    const Error wrong = Error::invalid(R"(scopes must be a list of words, such as ["email"])");
+    Error wrong = Error::invalid(R"(scopes must be a list of words, such as ["email"])");
     if (!node.is_array()) {
         return wrong;
     }

@@ -14,7 +14,6 @@
 
 #include "fsm/access/claims.h"
 #include "server/base/token_text.h"  // IWYU pragma: export
-#include "server/base/token_text.h"
 
 namespace cairn::server {
 

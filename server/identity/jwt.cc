@@ -185,7 +185,7 @@ Expected<ParsedJwt> parse_jwt(std::string_view text) {
         return Error::invalid("The JWT is longer than " + std::to_string(jwt_bytes_max) +
                               " bytes.");
     }
-    const Error malformed = Error::invalid("The JWT is malformed.");
+    Error malformed = Error::invalid("The JWT is malformed.");
     if (std::ranges::count(text, '.') != 2) {
         return malformed;
     }

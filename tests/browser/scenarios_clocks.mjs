@@ -18,10 +18,11 @@ async function withSleep(work) {
 }
 
 scenario("clocks: a write is not retried after sleep", async () => {
-  for (const during of ["nothing", "response", "token", "connecting"]) {
+  for (const during of ["nothing", "response", "connecting"]) {
     await withSleep(async (sleep) => {
       let sent = 0;
-      const token = () => void (during === "token" && sent === 1 && sleep());
+      // The retry keeps its token, so no time can pass in this function.
+      const token = () => void equal(sent, 0, "attempts before the call of the token function");
       const fetch = async (_url, { signal }) => {
         if (during === "connecting" && sent === 1) {
           sleep();
