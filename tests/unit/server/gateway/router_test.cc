@@ -540,7 +540,7 @@ TEST_CASE("router: a page for people") {
     CHECK(api.status("HEAD", "/") == 200);
     CHECK(api.status("POST", "/") == 405);
     CHECK(api.header("Allow") == "GET, HEAD, OPTIONS");
-    CHECK(api.status("GET", "/?x=1") == 400);
+    CHECK(api.status("GET", "/?code=1") == 200);  // an issuer redirects here
     CHECK(api.status("GET", "/dashboard/nothing.js") == 404);
     CHECK(api.status("GET", "/dashboard/") == 404);
     CHECK(api.status("GET", "/dashboard") == 404);

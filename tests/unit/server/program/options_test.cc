@@ -79,6 +79,7 @@ std::vector<Example> examples() {
             {"peer-ca", "ca.crt", "'ca.crt'"},
             {"admin-token-file", "admin.token", "'admin.token'"},
             {"audit-log", "audit.log", "'audit.log'"},
+            {"issuers", "issuers.toml", "'issuers.toml'"},
             {"require-client-cert", "true", "true"},
             {"insecure", "true", "true"},
             {"heartbeat-ms", "20", "20"},
@@ -127,6 +128,7 @@ ServeOptions expected_of_examples() {
     options.peer_ca = "ca.crt";
     options.admin_token_file = "admin.token";
     options.audit_log = "audit.log";
+    options.issuers = "issuers.toml";
     options.insecure = options.require_client_cert = true;
     options.heartbeat_ms = 20;
     options.election_timeout_ms = 999;
