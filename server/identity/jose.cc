@@ -1,13 +1,19 @@
 #include "server/identity/jose.h"
 
+#include <map>
+#include <memory>
+#include <stdexcept>
+#include <string>
+#include <system_error>
+
+#include <openssl/err.h>
+
+#include "server/identity/jwt.h"
+
 // meson.build makes the same choice.
 #if __has_include(<cjose/cjose.h>)
 
-#include <memory>
-#include <string>
-
 #include <cjose/cjose.h>
-#include <openssl/err.h>
 
 namespace cairn::server {
 
@@ -38,16 +44,8 @@ SignatureCheck import_public_key(const nlohmann::json& jwk) {
 
 #else
 
-#include <map>
-#include <stdexcept>
-#include <string>
-#include <system_error>
-
 #define JWT_DISABLE_PICOJSON
 #include <jwt-cpp/jwt.h>
-#include <openssl/err.h>
-
-#include "server/identity/jwt.h"
 
 namespace cairn::server {
 namespace {
