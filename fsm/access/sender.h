@@ -1,4 +1,4 @@
-// Who has sent a command, according to one table of tokens. Deterministic.
+// A Sender is the token or identity that has sent a command. Finding it is deterministic.
 #pragma once
 
 #include <memory>

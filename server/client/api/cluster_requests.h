@@ -130,7 +130,7 @@ struct UpdateToken {
     static constexpr Repeat repeat = Repeat::unsafe;
     std::string id;
     std::uint64_t prev_revision = 0;
-    // What is null or nullopt stays as it is.
+    // The update skips each member that is null or nullopt.
     Json grants;
     std::optional<std::uint64_t> max_bytes;  // for each write grant; 0: no limit
     std::optional<std::string> ttl;          // empty: the token doesn't expire
