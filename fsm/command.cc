@@ -244,6 +244,19 @@ void encode_operator_token(const Token& token, std::string& out) {
     append_serialized(command, out);
 }
 
+namespace {
+
+bool is_only_identity(std::string_view fields) {
+    const std::uint64_t tag = server::v1::Command::kIdentityFieldNumber << 3 | 2;
+    if (take_varint(fields) != tag) {
+        return false;
+    }
+    const std::optional<std::uint64_t> size = take_varint(fields);
+    return size == fields.size();
+}
+
+}  // namespace
+
 std::optional<PlainSet> read_plain_set(std::string_view command) {
     using server::v1::Command;
     using server::v1::ValueCommand;
@@ -255,7 +268,12 @@ std::optional<PlainSet> read_plain_set(std::string_view command) {
     std::string_view rest = command.substr(0, *size);
     command.remove_prefix(*size);
     constexpr char sender_tag = Command::kSenderFieldNumber << 3 | 1;  // see append_sender()
-    if (command.size() == 1 + sizeof set.sender && command.front() == sender_tag) {
+    constexpr std::size_t sender_bytes = 1 + sizeof set.sender;
+    if (command.size() > sender_bytes && is_only_identity(command.substr(sender_bytes))) {
+        set.identity = command;
+    }
+    if ((command.size() == sender_bytes || !set.identity.empty()) &&
+        command.front() == sender_tag) {
         std::ignore = google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
             reinterpret_cast<const std::uint8_t*>(command.data() + 1), &set.sender);
     } else if (!command.empty()) {

@@ -96,6 +96,7 @@ struct PlainSet {
     std::string_view name;
     std::string_view value;
     TokenId sender = 0;
+    std::string_view identity = {};  // with one: a Command of only the sender and that identity
 };
 // Reads a command without protobuf if it is one, written as encode_set() does.
 std::optional<PlainSet> read_plain_set(std::string_view command);

@@ -107,9 +107,14 @@ Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
 Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
     // Every node runs this most common command, for which protobuf's parser is much slower.
     const std::optional<PlainSet> set = read_plain_set(bytes);
-    if (set && !machine_.freeze_.is_frozen() && !machine_.is_suspended() &&
-        is_storable_name(set->name, machine_.version_) && set->value.size() <= value_bytes_max) {
-        set_sender({*machine_.tokens_, set->sender}, {});
+    const Sender* const identity =
+        set && !set->identity.empty()
+            ? machine_.last_identity_.find(machine_.tokens_, set->identity)
+            : nullptr;
+    if (set && (identity != nullptr || set->identity.empty()) && !machine_.freeze_.is_frozen() &&
+        !machine_.is_suspended() && is_storable_name(set->name, machine_.version_) &&
+        set->value.size() <= value_bytes_max) {
+        set_sender(identity != nullptr ? *identity : Sender(*machine_.tokens_, set->sender), {});
         return run(
             single_write(Output::Kind::set,
                          {.action = Write::Action::put, .name = set->name, .value = set->value}));

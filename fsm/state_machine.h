@@ -43,6 +43,7 @@
 #include <utility>
 #include <vector>
 
+#include "fsm/access/sender.h"
 #include "fsm/history/earlier_versions.h"
 #include "fsm/history/history.h"
 #include "fsm/idempotency.h"
@@ -241,8 +242,9 @@ class StateMachine : public StateSummary {
     std::set<Deadline, DeadlineOrder> deadlines_;  // those of values_ that aren't permanent
     LeaseIndex leases_;
     EarlierVersions earlier_;
-    Attribution attribution_;       // of the current command
-    Attribution last_author_;       // shared by the values that one token writes without a comment
+    Attribution attribution_;  // of the current command
+    Attribution last_author_;  // shared by the values that one token writes without a comment
+    SenderCache last_identity_;
     bool is_cluster_full_ = false;  // according to the current command
     History history_;
     IdempotencyTable kept_;

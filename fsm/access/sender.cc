@@ -20,4 +20,17 @@ Sender::Sender(const TokenTable& tokens, const server::v1::Command& command)
     }
 }
 
+const Sender* SenderCache::find(const SharedTokens& tokens, std::string_view command) {
+    if (tokens != tokens_ || command != command_) {
+        server::v1::Command parsed;
+        if (!parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
+            return nullptr;
+        }
+        tokens_ = tokens;
+        command_ = command;
+        sender_ = Sender(*tokens, parsed);
+    }
+    return &sender_;
+}
+
 }  // namespace cairn::fsm

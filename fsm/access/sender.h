@@ -2,6 +2,8 @@
 #pragma once
 
 #include <memory>
+#include <string>
+#include <string_view>
 
 #include "fsm/access/tokens.h"
 
@@ -26,6 +28,18 @@ class Sender {
     TokenId id_ = 0;
     const Token* token_ = nullptr;
     std::shared_ptr<const Token> identity_;  // owns the token of a JWT
+};
+
+// The last identity, because a program with a JWT often sends many writes in a row.
+class SenderCache {
+ public:
+    // `command` is PlainSet::identity. Returns null if it is malformed.
+    const Sender* find(const SharedTokens& tokens, std::string_view command);
+
+ private:
+    SharedTokens tokens_;
+    std::string command_;
+    Sender sender_;
 };
 
 }  // namespace cairn::fsm

@@ -512,8 +512,10 @@ struct IdentityModel : Machine {
         }
         std::string command;
         encode_set(name, "v", {}, false, command, {});
+        append_sender(77'777, command);
         append_identity(jwt, command);
-        CHECK((apply(command, 77'777).status == Status::ok) == any_allows(jwt.matches, name));
+        REQUIRE(read_plain_set(command).has_value());
+        CHECK((apply(command).status == Status::ok) == any_allows(jwt.matches, name));
     }
 
     std::mt19937_64 random;
