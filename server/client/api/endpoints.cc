@@ -193,6 +193,7 @@ Asked Endpoints::ask(const std::function<server::HttpQuestion()>& question, Repe
     const milliseconds least_left =
         repeat == Repeat::harmless ? milliseconds(0) : std::min(write_attempt_min, timeout_ / 4);
     Asked asked;
+    server::CallToken token;
     // Clock stops while this machine sleeps, but the nodes go on, and forget the idempotency key.
     const auto is_too_late = [&, age = Stopwatch()] {
         return asked.verdict.unknown &&
@@ -214,8 +215,10 @@ Asked Endpoints::ask(const std::function<server::HttpQuestion()>& question, Repe
                                   {.timeout = patience,
                                    .answer_bytes_max = answer_bytes_max,
                                    .stop = stop_,
-                                   .is_too_late = is_too_late});
+                                   .is_too_late = is_too_late},
+                                  nullptr, &token);
         asked.verdict = judge(asked.reply, repeat, asked.verdict.unknown);
+        token.must_stay = asked.verdict.unknown;
         if (!asked.verdict.again || (is_last != nullptr && is_last(asked)) ||
             !next(asked, least_left) || is_too_late()) {
             return asked;

@@ -164,6 +164,10 @@ Task exchange(Stream& stream, HttpTransfer& transfer) {
     reply.content_type = std::string(parser.get()[http::field::content_type]);
     reply.node = std::string(parser.get()["Cairn-Node"]);
     reply.is_standby = parser.get()["Cairn-Member"] == "false";
+    for (auto [line, end] = parser.get().equal_range(http::field::cache_control); line != end;
+         ++line) {
+        reply.cache_control += std::string(line->value()) + ',';
+    }
     reply.digest = std::string(parser.get()["Repr-Digest"]);
     for (auto [vary, end] = parser.get().equal_range(http::field::vary); vary != end; ++vary) {
         reply.has_stores =
@@ -362,8 +366,13 @@ CurrentToken HttpClient::token(const HttpPatience& patience) const {
 }
 
 HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question,
-                          const HttpPatience& patience, const BodySink& sink) {
-    const CurrentToken used = token(patience);
+                          const HttpPatience& patience, const BodySink& sink, CallToken* call) {
+    if (call != nullptr && call->must_stay && has_token_source()) {
+        return ask_once(endpoint, question, patience, sink, call->last);
+    }
+    CurrentToken own;
+    CurrentToken& used = call != nullptr ? call->last : own;
+    used = token(patience);
     if (has_token_source() && used.token.empty()) {
         return {.failure = used.advice, .is_final = used.is_final};
     }
@@ -373,9 +382,11 @@ HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question
     if (reply.status == 401 && has_token_source()) {
         // The token may have been replaced and revoked while the request was under way.
         const CurrentToken next = token(patience);
-        return next.token.empty() || next.token == used.token
-                   ? reply
-                   : ask_once(endpoint, question, patience, sink, next);
+        if (next.token.empty() || next.token == used.token) {
+            return reply;
+        }
+        used = next;
+        return ask_once(endpoint, question, patience, sink, used);
     }
     const bool is_refused =
         reply.status == 401 || (reply.status == 403 && !has_token && !access_.certificate.empty());

@@ -53,6 +53,7 @@ struct HttpReply {
     std::string now = {};     // the header Cairn-Now: the cluster's clock
     std::string index = {};   // the header Cairn-Index: the moment of a read
     std::string advice = {};  // CurrentToken::advice, after a 401
+    std::string cache_control = {};
 };
 
 struct HttpPatience {
@@ -76,6 +77,13 @@ struct CurrentToken {
     std::string token = {};   // empty: there is none now, so no request is sent
     std::string advice = {};  // printable: why there is none, or what to do if a node refuses it
     bool is_final = false;    // as in HttpReply, if there is none
+};
+// The token of the attempts of one call.
+struct CallToken {
+    CurrentToken last = {};
+    // An attempt may have been applied. A node may have kept its idempotency key for this token
+    // alone, so that another token would apply the write again.
+    bool must_stay = false;
 };
 // Is called before each request, on any thread.
 using TokenSource = std::function<CurrentToken(const HttpPatience&)>;
@@ -114,7 +122,8 @@ class HttpClient {
     // With a sink, the body of a 200 goes there, however long it is. The token goes to `endpoint`,
     // so that must be an address that the user or the cluster named. Redirects aren't followed.
     HttpReply ask(const Endpoint& endpoint, const HttpQuestion& question,
-                  const HttpPatience& patience, const BodySink& sink = nullptr);
+                  const HttpPatience& patience, const BodySink& sink = nullptr,
+                  CallToken* call = nullptr);
 
  private:
     // What the copies of a client share.

@@ -1,6 +1,7 @@
 """The command line with outside identities: JWTs, GitHub Actions, and `cairn login`."""
 import contextlib
 import functools
+import http.client
 import http.server
 import json
 import pathlib
@@ -16,6 +17,7 @@ import cluster as harness
 import leaks
 from client import bearer
 from cluster_backups import cairn, environment_of
+from identities import create
 from issuers import AUDIENCE, RealProvider, StandInIssuer, write_issuers
 from long_commands import replace, started
 from stores import eventually
@@ -37,6 +39,30 @@ def cluster_with(make_cluster: Any, directory: str, claim: str, **issuers: Any) 
     created = cairn(cluster, "token", "create", "bound", "--issuer", next(iter(issuers)), "--claim", claim, "--write=app/")
     assert re.fullmatch(r"created token [0-9a-f]{16}\n", created.stdout), created
     return cluster
+
+
+def test_a_retry_keeps_the_token_of_a_write_that_may_be_applied(make_cluster: Any, directory: str) -> None:
+    cluster = make_cluster(1).require_tokens()
+    node, path = cluster.nodes[0], pathlib.Path(directory, "token")
+    first, second = (create(node.client(), name, "write ")["token"] for name in ("first", "second"))
+    replace(path, first)
+    lost: list[int] = []
+    # Tokens share a key, unless one has used it for another request. Then each gets a key of its own.
+    cairn(cluster, "set", "other", "x", "--idempotency-key=taken")
+
+    class LosesTheResponse(http.server.BaseHTTPRequestHandler):
+        def do_PATCH(self) -> None:
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port)) as connection:
+                connection.request("PATCH", self.path, body, dict(self.headers))
+                lost.append(connection.getresponse().status)
+            replace(path, second)
+
+    with http.server.HTTPServer(("127.0.0.1", 0), LosesTheResponse) as proxy:
+        threading.Thread(target=proxy.handle_request, daemon=True).start()
+        added = run(cluster, "add", "count", "1", "--idempotency-key=taken", "--token-file", str(path),
+                    f"--endpoint=127.0.0.1:{proxy.server_port},{node.host}:{node.http_port}")
+    assert lost in ([200], [201]) and added.stdout == "1\n", (lost, added)
 
 
 def test_commands_take_a_jwt(make_cluster: Any, directory: str) -> None:
