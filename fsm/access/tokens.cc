@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <limits>
+#include <map>
 #include <utility>
 
 #include "cairn/server/v1/command.pb.h"
@@ -234,7 +235,9 @@ void TokenTable::insert(Token token) {
         token.bound = parent.bound;
         token.grants = parent.grants;
     } else if (token.kind == Token::Kind::identity) {
-        derive(token);
+        if (!token.bound) {
+            derive(token);
+        }
     } else {
         token.rights =
             token.user ? token.user->rights : std::make_shared<const Rights>(token.grants);
@@ -347,12 +350,25 @@ void TokenTable::replace(Token token) {
 void TokenTable::follow_bound(TokenId id) {
     std::vector<TokenId> affected;
     for_each_with(identities_, id, [&](TokenId identity) { affected.push_back(identity); });
+    // A team has many sign-ins with the same matches, and building their rights is slow.
+    std::map<std::vector<TokenId>, TokenId> first_by_matches;
     for (const TokenId identity : affected) {
         if (find(id) == nullptr && find(identity)->matches.size() == 1) {
             remove(identity);
-        } else {
-            replace(*find(identity));
+            continue;
         }
+        Token token = *find(identity);
+        const auto [first, is_first] = first_by_matches.try_emplace(token.matches, identity);
+        if (is_first) {
+            derive(token);
+        } else {
+            const Token& derived = *find(first->second);
+            token.matches = derived.matches;
+            token.grants = derived.grants;
+            token.rights = derived.rights;
+            token.bound = derived.bound;
+        }
+        replace(std::move(token));
     }
 }
 

@@ -210,7 +210,7 @@ class TokenTable {
     };
     using Child = std::tuple<TokenId, Index, TokenId>;  // its parent, index and id
 
-    // Its parent, if it has one, is in the table.
+    // Its parent, if it has one, is in the table. An identity without `bound` is derived first.
     void insert(Token token);
     // Replaces a token and its descendants by copies with the rights of `user`.
     void update_user(TokenId id, const std::shared_ptr<const User>& user);

@@ -534,3 +534,67 @@ TEST_CASE("tokens: an identity has the rights of the bound tokens that remain") 
         }
     }
 }
+
+TEST_CASE("tokens: sign-ins with the same matches share their rights after a change") {
+    TokenTable table;
+    for (const TokenId id : {1U, 2U, 3U}) {
+        Token bound = token(id, {{std::to_string(id), Access::write}});
+        bound.issuer = "company";
+        bound.claims = {{"groups", "ops"}};
+        table.add(bound);
+    }
+    for (const TokenId id : {4U, 5U, 6U}) {
+        Token person = token(id, {}, 200);
+        person.kind = Kind::identity;
+        person.matches = id == 5 ? std::vector<TokenId>{1, 2} : std::vector<TokenId>{1, 2, 3};
+        table.add(person);
+    }
+    Token changed = *table.find(1);
+    changed.grants = {{"new", Access::write}};
+    table.update(changed);
+    CHECK(table.find(4)->rights.get() == table.find(6)->rights.get());
+    CHECK(table.find(6)->allows({Access::write, "new"}));
+    CHECK_FALSE(table.find(5)->allows({Access::write, "3"}));
+    table.remove(2);
+    CHECK(table.find(4)->rights.get() == table.find(6)->rights.get());
+    CHECK(table.find(6)->matches == std::vector<TokenId>{1, 3});
+    CHECK_FALSE(table.find(6)->allows({Access::write, "2"}));
+}
+
+TEST_CASE("tokens: a JWT's plain set has the same result as through protobuf") {
+    Machine plain(identities_version);
+    Machine parsed(identities_version);
+    Token bound = token(2, {{"a", Access::write}});
+    bound.issuer = "company";
+    bound.claims = {{"groups", "ops"}};
+    std::string sender;
+    append_sender(77'777, sender);
+    append_identity({.name = "company:job", .matches = {2}}, sender);
+    std::string set;
+    encode_set("a", "v", {}, false, set, {});
+    const auto apply_to_both = [&](const std::string& fields) {
+        const Status status = plain.apply(set + fields).status;
+        // An unknown field keeps the command from read_plain_set().
+        const std::string longer = set + std::string("\xf8\x7f\x01") + fields;
+        REQUIRE_FALSE(read_plain_set(longer).has_value());
+        CHECK(parsed.apply(longer).status == status);
+        CHECK(snapshot_of(plain.machine) == snapshot_of(parsed.machine));
+        return status;
+    };
+    for (Machine* const each : {&plain, &parsed}) {
+        REQUIRE(each->create({token(1)}).status == Status::ok);
+        REQUIRE(each->create({bound}, 1).status == Status::ok);
+    }
+    REQUIRE(read_plain_set(set + sender).has_value());
+    for (std::size_t at = 0; at < sender.size(); ++at) {
+        for (const int change : {1, 2, 8, 16, 0x7f, 0x80, 0xff}) {
+            std::string changed = sender;
+            changed[at] = static_cast<char>(changed[at] ^ change);
+            apply_to_both(changed);
+            CHECK(apply_to_both(sender) == Status::ok);
+        }
+    }
+    plain.revoke(2, 1);
+    parsed.revoke(2, 1);
+    CHECK(apply_to_both(sender) != Status::ok);
+}
