@@ -6,6 +6,25 @@
 
 namespace cairn::server {
 
+void Activity::note_identity(std::string_view name, bool is_visitor) {
+    const std::size_t hash = std::hash<std::string_view>()(name) | 1U;
+    if (identity_hash_.load(std::memory_order_relaxed) == hash) {
+        return;
+    }
+    // If the mutex is busy, the next request records the name.
+    if (const std::unique_lock lock(text_mutex_, std::try_to_lock); lock) {
+        Identity identity{.is_visitor = is_visitor};
+        name.copy(identity.name.data(), identity.name.size() - 1);
+        identity_ = identity;
+        identity_hash_.store(hash, std::memory_order_relaxed);
+    }
+}
+
+std::optional<Activity::Identity> Activity::identity() const {
+    const std::lock_guard lock(text_mutex_);
+    return identity_;
+}
+
 // All threads that serve the user read these fields, so it writes them only when they change.
 void Activity::note_use(std::string_view address, bool has_token, Period now) {
     constexpr auto relaxed = std::memory_order_relaxed;

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -18,6 +19,14 @@ namespace cairn::server {
 
 class Activity {
  public:
+    // The user of a JWT, whose name no table of tokens has.
+    struct Identity {
+        std::array<char, 101> name{};  // as fsm::token_name_bytes_max; ends with NUL
+        bool is_visitor = false;       // see Caller::is_visitor()
+    };
+
+    void note_identity(std::string_view name, bool is_visitor);
+    std::optional<Identity> identity() const;
     // Records the time and the IP address of a request.
     void note_use(std::string_view address, bool has_token, Period now);
 
@@ -47,7 +56,9 @@ class Activity {
     std::atomic<std::int64_t> last_used_s_{0};
     std::atomic<bool> is_token_{false};
     std::array<RecentAddress, 4> addresses_;
-    mutable std::mutex text_mutex_;  // for RecentAddress::text
+    std::atomic<std::size_t> identity_hash_{0};
+    std::optional<Identity> identity_;
+    mutable std::mutex text_mutex_;  // for RecentAddress::text and identity_
 };
 
 }  // namespace cairn::server

@@ -161,6 +161,24 @@ std::string only_value_of(const fsm::Claims& claims, const std::string& name) {
     return has_name(first) && !has_name(std::next(first)) ? first->second : "";
 }
 
+bool has_form_of_email(std::string_view name) {
+    return name.find('@') != std::string_view::npos && name.find(':') == std::string_view::npos;
+}
+
+// A subject never gets a name that the naming claim could give to somebody else.
+std::string name_of_identity(const fsm::Claims& claims, const std::string& subject,
+                             const std::string& name_claim) {
+    const std::string mark = "sub:";
+    const bool is_by_email = name_claim.empty();
+    std::string name = only_value_of(claims, is_by_email ? "email" : name_claim);
+    if (is_by_email ? has_form_of_email(name) : !name.empty() && !name.starts_with(mark)) {
+        return name;
+    }
+    const bool is_distinct =
+        is_by_email && !has_form_of_email(subject) && !subject.starts_with(mark);
+    return is_distinct ? subject : mark + subject;
+}
+
 }  // namespace
 
 std::string string_member(const nlohmann::json& object, const char* name) {
@@ -241,11 +259,9 @@ Expected<VerifiedJwt> identity_in(const nlohmann::json& payload, const IssuerSet
     if (!claims) {
         return claims.error();
     }
-    const std::string name =
-        only_value_of(*claims, issuer.name_claim.empty() ? "email" : issuer.name_claim);
     return VerifiedJwt{.issuer = issuer.name,
                        .subject = subject,
-                       .name = name.empty() ? subject : name,
+                       .name = name_of_identity(*claims, subject, issuer.name_claim),
                        .claims = std::move(*claims),
                        .expires_utc_ns = *jwt_time_ns(payload, "exp"),
                        .key = {}};

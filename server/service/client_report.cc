@@ -35,6 +35,10 @@ void count_request(Context& context, const Claim& claim, RequestEnd end, BusyNam
     const Period now = current_period();
     Activity& activity = context.account->activity;
     activity.note_use(context.address, context.caller.token() != nullptr, now);
+    if (const Caller& caller = context.caller;
+        caller.identity() && context.account->user == context.user()) {
+        activity.note_identity(caller.identity()->name, caller.is_visitor());
+    }
     if (end.kind != RequestEnd::Kind::answered) {
         activity.refused.add(1, now);
         return;
@@ -72,11 +76,13 @@ ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, con
         const Activity& activity = account->activity;
         const fsm::StoreId store = account->store;
         const fsm::Token* token = find_token(store, account->user);
-        if (!tokens.contains(store) || (caller.is_tenant() && token == nullptr)) {
+        const std::optional<Activity::Identity> identity = activity.identity();
+        const bool is_of_store = token != nullptr || (identity && !identity->is_visitor);
+        if (!tokens.contains(store) || (caller.is_tenant() && !is_of_store)) {
             continue;
         }
         const bool is_visitor =
-            token == nullptr && store != fsm::default_store_id;  // see Caller::user()
+            !is_of_store && store != fsm::default_store_id;  // see Caller::user()
         const UserId id = is_visitor ? account->user - store : account->user;
         token = is_visitor ? find_token(fsm::default_store_id, id) : token;
         if (token != nullptr && activity.last_used_s() != 0) {
@@ -84,8 +90,11 @@ ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, con
                 account->watches > 0 ? std::time(nullptr) : activity.last_used_s();
         }
         if (const std::uint64_t load = activity.load(account->bytes(), report.period); load > 0) {
-            report.clients.push_back(
-                {account, load, token != nullptr ? std::optional(token->name) : std::nullopt, id});
+            const std::optional<std::string> name =
+                token != nullptr ? std::optional(token->name)
+                : identity       ? std::optional(std::string(identity->name.data()))
+                                 : std::nullopt;
+            report.clients.push_back({account, load, name, id});
         }
     }
     std::erase_if(report.last_used_s, [&tokens](const auto& entry) {

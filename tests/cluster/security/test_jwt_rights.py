@@ -5,10 +5,10 @@ import cluster as harness
 import etcd
 import stores
 from audit_log import AuditLog
-from client import bearer, parse_time
+from client import Client, bearer, parse_time
 from etcd_grpc import Grpc
 from identities import (MakeCluster, Site, author, check_ends, create, grants, holder, revoke, rights, start_trusting,
-                        tokens, trusting, update, whoami)
+                        tokens, trusting, update, wait_for_keys, whoami)
 from issuers import StandInIssuer, write_issuers
 from plans import carry_out, send
 from stores import eventually, expect
@@ -108,6 +108,41 @@ def test_the_author_and_the_audit_log_name_the_identity(make_cluster: MakeCluste
         assert [whoami(client)["by"] for client in clients] == authors
         odd = site.job(sub="line\nbreak\x1b[0m")
         assert odd.get("a").status == 401 or author(odd, "a").isprintable()
+
+
+def test_a_subject_cannot_imitate_a_name(make_cluster: MakeCluster, directory: str) -> None:
+    with StandInIssuer() as issuer, StandInIssuer() as named:
+        site = Site(start_trusting(make_cluster, directory, ci=issuer.settings(), named=named.settings(name_claim="actor")),
+                    issuer)
+        wait_for_keys(site.cluster, named.sign())
+        site.bind({"aud": "cairn-test"}, "write ")
+        create(site.admin, "named", "write ", issuer="named", claims={"aud": "cairn-test"})
+        texts = ["ana@example.com", "bob", "sub:ana@example.com", "sub:bob", "sub:sub:bob",
+                 "repo:acme/app:ref:refs/heads/a@b"]
+        authors = []
+        for signer, claim in ((issuer, "email"), (named, "actor")):
+            for number, text in enumerate(texts):
+                for claims in ({"sub": text}, {"sub": f"u-{number}", claim: text, "email_verified": True}):
+                    authors.append(author(holder(site.node, signer.sign(claims)), "a"))
+        assert len(set(authors)) == len(authors), authors
+        assert authors[:3] == ["ci:sub:ana@example.com", "ci:ana@example.com", "ci:bob"], authors
+        assert {"ci:repo:acme/app:ref:refs/heads/a@b", "named:bob", "named:sub:bob"} <= set(authors), authors
+
+
+def test_the_clients_report_names_an_identity(make_cluster: MakeCluster, directory: str) -> None:
+    def names(admin: Client) -> set[tuple[str, str]]:
+        clients = expect(admin.request("GET", "/v1/clients"), 200).json["clients"]
+        return {(each["token"], each.get("store", "default")) for each in clients if (each["token"] or "").startswith("ci:")}
+
+    with trusting(make_cluster, directory) as site:
+        stores.create(site.cluster, "team").write("first", "")
+        tenant = holder(site.node, create(holder(site.node, site.cluster.token, "team"), "tenant", "admin")["token"])
+        create(tenant, "bound", "write ", issuer="ci", claims={"sub": "member"})
+        site.bind({"sub": "operator"}, "admin")
+        for store, subject in ((None, "operator"), ("team", "operator"), ("team", "member")):
+            author(site.job(store, sub=subject), "a")
+        assert names(site.admin) == {("ci:operator", "default"), ("ci:operator", "team"), ("ci:member", "team")}
+        assert names(tenant) == {("ci:member", "team")}
 
 
 def test_streams_end_when_the_jwt_expires(make_cluster: MakeCluster, directory: str) -> None:
