@@ -1,6 +1,8 @@
 #include "server/identity/code_redeemer.h"
 
+#include <algorithm>
 #include <chrono>
+#include <iterator>
 
 #include <spdlog/spdlog.h>
 
@@ -11,6 +13,8 @@ namespace {
 
 constexpr std::size_t redeemer_threads_max = 4;
 constexpr std::size_t queued_codes_max = 64;
+// Anybody can send a wrong code, so this pause of a thread limits the load on the issuer.
+constexpr std::chrono::milliseconds failed_code_pause{200};
 constexpr std::chrono::seconds id_token_key_wait_max{30};
 
 void finish_redemption(Redemption& redemption, JwtVerdict verdict) {
@@ -28,15 +32,25 @@ std::shared_ptr<const Redemption> finished_redemption(JwtVerdict verdict) {
 
 std::shared_ptr<const Redemption> CodeRedeemer::redeem(CodeRequest request) {
     const std::lock_guard lock(mutex_);
-    if (is_stopped_ || queue_.size() >= queued_codes_max) {
-        return finished_redemption({.kind = JwtVerdict::Kind::unavailable,
-                                    .detail = "Too many sign-ins are waiting for the issuer."});
+    if (is_stopped_) {
+        return finished_redemption(unavailable());
     }
     if (threads_.size() < redeemer_threads_max) {
         threads_.emplace_back([this](const std::stop_token& stop) { run(stop); });
     }
     queued_.notify_one();
-    return queue_.emplace_back(std::move(request), std::make_shared<Redemption>()).second;
+    const auto redemption = std::make_shared<Redemption>();
+    queue_.emplace_back(std::move(request), redemption);
+    if (queue_.size() > queued_codes_max) {
+        // The busiest address loses its newest request, so that it can't keep others out.
+        const auto dropped =
+            std::ranges::max_element(queue_.rbegin(), queue_.rend(), {}, by_queued_of_address());
+        finish_redemption(*dropped->second,
+                          {.kind = JwtVerdict::Kind::unavailable,
+                           .detail = "Too many sign-ins are waiting for the issuer."});
+        queue_.erase(std::prev(dropped.base()));
+    }
+    return redemption;
 }
 
 void CodeRedeemer::stop() {
@@ -52,11 +66,15 @@ void CodeRedeemer::stop() {
 void CodeRedeemer::run(const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
     while (queued_.wait(lock, stop, [this] { return !queue_.empty(); })) {
-        const auto [request, redemption] = std::move(queue_.front());
-        queue_.pop_front();
+        const auto next = std::ranges::min_element(queue_, {}, by_queued_of_address());
+        const auto [request, redemption] = std::move(*next);
+        queue_.erase(next);
         lock.unlock();
         if (redemption.use_count() > 1) {  // otherwise its client has given up
             finish_redemption(*redemption, verdict_for(request, stop));
+            if (!redemption->verdict.jwt) {
+                std::this_thread::sleep_for(failed_code_pause);
+            }
         }
         lock.lock();
     }

@@ -1,9 +1,12 @@
 #include "server/identity/issuer.h"
 
 #include <algorithm>
+#include <charconv>
+#include <cstdint>
 #include <tuple>
 #include <utility>
 
+#include <boost/algorithm/string/case_conv.hpp>
 #include <spdlog/spdlog.h>
 
 #include "server/base/clock.h"
@@ -16,6 +19,7 @@ namespace {
 // with a new key waits for it, so it is well below the default timeout of a request.
 constexpr std::chrono::seconds key_fetch_pause{2};
 constexpr std::chrono::seconds key_fetch_interval{3600};
+constexpr std::chrono::seconds key_fetch_interval_min{10};  // for a shorter max-age
 constexpr std::chrono::seconds key_retry_interval_max{30};
 constexpr std::chrono::hours stale_keys_lifetime{24};
 // A JWT whose key a fetch didn't find is refused at once for this long.
@@ -23,6 +27,23 @@ constexpr std::chrono::seconds missed_key_memory{5};
 constexpr std::size_t key_waits_max = 4096;
 // A JWT without a kid could otherwise cost a check for each of 1000 keys.
 constexpr int keys_tried_max = 8;
+
+// An issuer sends a short max-age so that a key that it withdraws soon stops working.
+std::chrono::seconds key_fetch_interval_for(const std::string& cache_control) {
+    constexpr std::string_view directive = "max-age=";
+    const std::string header = boost::to_lower_copy(cache_control);
+    const std::size_t at = header.find(directive);
+    if (at == std::string::npos) {
+        return key_fetch_interval;
+    }
+    const char* digits = header.c_str() + at + directive.size();
+    digits += *digits == '"' ? 1 : 0;
+    std::uint32_t seconds = 0;
+    if (std::from_chars(digits, header.c_str() + header.size(), seconds).ec != std::errc()) {
+        return key_fetch_interval;
+    }
+    return std::clamp(std::chrono::seconds(seconds), key_fetch_interval_min, key_fetch_interval);
+}
 
 }  // namespace
 
@@ -158,7 +179,7 @@ void Issuer::run(const std::stop_token& stop) {
         end_waits(is_fetched);
         const bool is_local = !settings().keys_file.empty();
         const std::chrono::seconds interval = is_local        ? key_fetch_pause
-                                              : fault.empty() ? key_fetch_interval
+                                              : fault.empty() ? keys_max_age_
                                                               : retry_interval;
         retry_interval =
             fault.empty() ? key_fetch_pause : std::min(2 * retry_interval, key_retry_interval_max);
@@ -185,8 +206,9 @@ std::string Issuer::fetch(const std::stop_token& stop) {
             fault = fetched.error().text;
         }
     }
-    const Expected<std::string> text = calls_.get_keys(document(), stop);
-    Expected<SigningKeys> keys = text ? parse_key_set(*text, known) : text.error();
+    const Expected<IssuerResponse> response = calls_.get_keys(document(), stop);
+    Expected<SigningKeys> keys = response ? parse_key_set(response->body, known) : response.error();
+    keys_max_age_ = response ? key_fetch_interval_for(response->cache_control) : key_fetch_interval;
     known.clear();
     const bool has_failed = !keys;
     if (fault.empty() && (has_failed || keys->empty())) {

@@ -61,7 +61,8 @@ class Issuer {
 
     const IssuerCalls calls_;
     const std::function<void()> on_key_dropped_;
-    Time document_due_at_;  // only for the thread
+    Time document_due_at_;                  // only for the thread
+    std::chrono::seconds keys_max_age_{0};  // likewise
 
     mutable std::mutex mutex_;
     std::condition_variable_any wanted_;

@@ -36,13 +36,13 @@ Expected<IssuerResponse> send_to_issuer(const IssuerCalls& calls, const std::str
     return response;
 }
 
-Expected<std::string> get_from_issuer(const IssuerCalls& calls, const std::string& url,
-                                      const std::stop_token& stop) {
+Expected<IssuerResponse> get_from_issuer(const IssuerCalls& calls, const std::string& url,
+                                         const std::stop_token& stop) {
     std::string authorization;
     if (!calls.settings.keys_token_file.empty()) {
         const Expected<std::string> token = read_issuer_secret(calls.settings.keys_token_file);
         if (!token) {
-            return token;
+            return token.error();
         }
         authorization = "Bearer " + *token;
     }
@@ -55,7 +55,7 @@ Expected<std::string> get_from_issuer(const IssuerCalls& calls, const std::strin
         return Error::unavailable(url + ": status " + std::to_string(response->status) +
                                   (is_redirect ? "; Cairn follows no redirects" : ""));
     }
-    return std::move(response->body);
+    return response;
 }
 
 // An issuer with TLS can't send the node to a plain port on the node's own machine.
@@ -104,11 +104,11 @@ bool IssuerCalls::needs_document() const {
 Expected<IssuerDocument> IssuerCalls::get_document(const std::stop_token& stop) const {
     const std::string url = settings.url + (settings.url.ends_with('/') ? "" : "/") +
                             ".well-known/openid-configuration";
-    const Expected<std::string> text = get_from_issuer(*this, url, stop);
-    if (!text) {
-        return text.error();
+    const Expected<IssuerResponse> response = get_from_issuer(*this, url, stop);
+    if (!response) {
+        return response.error();
     }
-    const nlohmann::json json = nlohmann::json::parse(*text, nullptr, false);
+    const nlohmann::json json = nlohmann::json::parse(response->body, nullptr, false);
     if (const std::string issuer = string_member(json, "issuer"); issuer != settings.url) {
         return Error::invalid(url + (issuer.empty() ? ": this is no discovery document"
                                                     : ": the issuer is " + in_quotes(issuer, 300) +
@@ -129,10 +129,14 @@ Expected<IssuerDocument> IssuerCalls::get_document(const std::stop_token& stop) 
     return document;
 }
 
-Expected<std::string> IssuerCalls::get_keys(const IssuerDocument& document,
-                                            const std::stop_token& stop) const {
+Expected<IssuerResponse> IssuerCalls::get_keys(const IssuerDocument& document,
+                                               const std::stop_token& stop) const {
     if (!settings.keys_file.empty()) {
-        return read_issuer_text(settings.keys_file);
+        const Expected<std::string> text = read_issuer_text(settings.keys_file);
+        if (!text) {
+            return text.error();
+        }
+        return IssuerResponse{200, *text};
     }
     return get_from_issuer(*this, settings.keys_url.empty() ? document.keys_url : settings.keys_url,
                            stop);

@@ -26,8 +26,8 @@ struct IssuerCalls {
     bool needs_document() const;
     Expected<IssuerDocument> get_document(const std::stop_token& stop) const;
     // Returns the JWKS, from keys-file if that is set.
-    Expected<std::string> get_keys(const IssuerDocument& document,
-                                   const std::stop_token& stop) const;
+    Expected<IssuerResponse> get_keys(const IssuerDocument& document,
+                                      const std::stop_token& stop) const;
     Expected<std::string> get_id_token(const IssuerDocument& document, const CodeRequest& request,
                                        const std::stop_token& stop) const;
 

@@ -30,6 +30,7 @@ struct IssuerRequest {
 struct IssuerResponse {
     unsigned status = 0;
     std::string body;
+    std::string cache_control = {};  // the header
 };
 
 // Blocks for a bounded time, or until the stop. It limits the size of the response, and follows no

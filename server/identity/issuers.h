@@ -47,13 +47,14 @@ struct JwtVerdict {
     std::shared_ptr<const std::atomic<bool>> is_fetched = {};
 };
 
-// The end of the code flow with PKCE. All members are unchecked input.
+// The end of the code flow with PKCE. Its strings are unchecked input.
 struct CodeRequest {
     std::string issuer;
     std::string code;
     std::string code_verifier;
     std::string redirect_uri;
     std::string nonce;
+    std::uint64_t address_key = 0;  // the node sets it, so that clients take turns
 };
 
 // Its owner polls it, so that the issuers' thread never refers to a gateway.

@@ -83,7 +83,7 @@ Expected<IssuerResponse> request_from_issuer(const IssuerRequest& request,
     if (!reply.failure.empty()) {
         return Error::unavailable(reply.failure);
     }
-    return IssuerResponse{reply.status, std::move(reply.body)};
+    return IssuerResponse{reply.status, std::move(reply.body), std::move(reply.cache_control)};
 }
 
 }  // namespace

@@ -318,6 +318,7 @@ Awaitable<Result<NewToken>> sign_in(Service& service, Context& context, CodeRequ
     if (!service.options().issuers) {
         co_return invalid("This node has no issuers; start it with --issuers.");
     }
+    request.address_key = context.address_key;
     const std::shared_ptr<const Redemption> redemption =
         service.options().issuers->redeem(std::move(request));
     const bool is_done =

@@ -100,6 +100,7 @@ class StandInIssuer:
                                 "authorization_endpoint": f"{self.url}/authorize"}
         self.fetches: collections.Counter[str] = collections.Counter()  # requests by path, also for unknown paths
         self.id_tokens: dict[str, str] = {}  # the token endpoint redeems each of these codes once
+        self.cache_control = "no-cache"  # the header of all responses
         self.responding = threading.Event()  # clear it, and requests hang until it is set
         self.responding.set()
         self._server: Optional[http.server.ThreadingHTTPServer] = None
@@ -174,6 +175,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         try:
             self.send_response(200 if document else status_without)
             self.send_header("Content-Type", "application/json")
+            self.send_header("Cache-Control", self.issuer.cache_control)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)

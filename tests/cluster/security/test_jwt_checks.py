@@ -13,7 +13,7 @@ import cluster as harness
 import etcd
 import stores
 from api_server import ApiServer
-from client import Client
+from client import Client, wait_until
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from etcd_grpc import Grpc
 from identities import (MakeCluster, Site, author, create, holder, start_trusting, trusting, wait_for_keys, whoami)
@@ -122,6 +122,19 @@ def test_a_withdrawn_key_stops_working(make_cluster: MakeCluster, directory: str
         expect(site.job().get("a"), 404)
         expect(old.get("a"), 401, "invalid_token")
         stores.rest_of(stream)
+
+
+def test_a_short_max_age_ends_a_withdrawn_key(make_cluster: MakeCluster, directory: str) -> None:
+    with StandInIssuer() as issuer:
+        issuer.cache_control, began = "public, Max-Age=0", time.monotonic()
+        site = Site(start_trusting(make_cluster, directory, ci=issuer.settings()), issuer)
+        site.bind({"sub": "job"}, "read ")
+        old = site.job()
+        expect(old.get("a"), 404)
+        issuer.rotate(keep_old=False)
+        wait_until(lambda: old.get("a").status == 401, 15 + 5 * harness.slowness, "the node drops the key")
+        # One fetch is at the start, and the refused JWT causes another.
+        assert issuer.fetches[KEYS] <= 2 + (time.monotonic() - began) / 10, issuer.fetches
 
 
 def test_unknown_keys_cause_few_fetches(make_cluster: MakeCluster, directory: str) -> None:

@@ -1,4 +1,7 @@
 """People who sign in through an issuer, and what carries their tokens to another process or cluster."""
+import contextlib
+import http.client
+import json
 import os
 import pathlib
 import time
@@ -138,6 +141,32 @@ def test_a_whole_team_signs_in(make_cluster: MakeCluster, directory: str) -> Non
         for person in people:
             assert whoami(holder(site.node, person["token"]))["by"] == person["name"]
         expect(holder(site.node, people[0]["token"]).request("DELETE", f"/v1/tokens/{own['id']}"), 409)
+
+
+def test_wrong_codes_cause_few_calls_and_keep_out_no_other_address(make_cluster: MakeCluster, directory: str) -> None:
+    with trusting(make_cluster, directory) as site:
+        site.bind({"sub": "job"}, "read ")
+        wrong = {**site.issuer.authenticate_body("ci"), "code": "wrong"}
+        statuses: list[int] = []
+
+        def send(body: Json, address: str = "127.0.0.2") -> int:
+            connection = http.client.HTTPConnection(site.node.host, site.node.http_port, 60, (address, 0))
+            with contextlib.closing(connection):
+                connection.request("POST", "/v1/authenticate?timeout=30s", json.dumps(body),
+                                   {"Content-Type": "application/json"})
+                statuses.append(status := connection.getresponse().status)
+                return status
+
+        site.issuer.responding.clear()
+        flood = [harness.in_background(lambda: send(wrong)) for _ in range(69)]  # 4 are under way, and 64 wait
+        eventually(lambda: 503 in statuses, "the queue is full")
+        honest = harness.in_background(lambda: send(site.issuer.authenticate_body("ci"), "127.0.0.3"))
+        eventually(lambda: statuses.count(503) >= 2, "another request is dropped")
+        began = time.monotonic()
+        site.issuer.responding.set()
+        assert honest() == 200
+        assert {finish() for finish in flood} == {401, 503}
+        assert site.issuer.fetches[TOKEN] <= 9 + 20 * (time.monotonic() - began), site.issuer.fetches
 
 
 def test_a_sign_in_is_for_one_store(make_cluster: MakeCluster, directory: str) -> None:
