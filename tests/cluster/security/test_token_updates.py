@@ -205,3 +205,16 @@ def test_updates_and_identities_need_version_26(directory: str) -> None:
             assert sign_in.status >= 400 and tokens(admin) == before, sign_in
         finally:
             cluster.stop()
+
+
+def test_the_author_has_no_mark_before_version_26() -> None:
+    if previous_version.VERSION >= 26:
+        raise unittest.SkipTest("this program serves no earlier version")
+    cluster = previous_version.Cluster(1, ["--upgrade-delay", "1h"])
+    try:
+        node = cluster.start().require_tokens().nodes[0]
+        stores.create(cluster, "team").write("first", "")
+        operator = holder(node, create(node.client(), "operator", "admin")["token"], "team")
+        assert author(operator, "a") == whoami(operator)["by"] == "operator"
+    finally:
+        cluster.stop()
