@@ -10,6 +10,7 @@
 #include "fsm/etcd/txn.h"
 #include "fsm/serialize.h"
 #include "fsm/wire_format.h"
+#include "fsm/wire_writer.h"
 #include "server/etcd/methods/key_value.h"
 #include "server/etcd/methods/method_support.h"
 
@@ -30,10 +31,11 @@ struct ReadResponses {
             const int field = part.has_response_txn()
                                   ? int{etcdserverpb::ResponseOp::kResponseTxnFieldNumber}
                                   : int{etcdserverpb::ResponseOp::kResponseRangeFieldNumber};
-            bytes += append_field_head(etcdserverpb::TxnResponse::kResponsesFieldNumber,
-                                       append_field_head(field, content_bytes, nullptr), out);
+            bytes +=
+                fsm::append_field_head(etcdserverpb::TxnResponse::kResponsesFieldNumber,
+                                       fsm::append_field_head(field, content_bytes, nullptr), out);
             if (out != nullptr) {
-                append_field_head(field, content_bytes, out);
+                fsm::append_field_head(field, content_bytes, out);
                 append_part(part, same_number, out);
             }
         }
@@ -161,8 +163,9 @@ Reply reply_to_write(const Call& call, const Result<EtcdWritten>& written) {
     constexpr int header_number = 1;  // in every response
     const std::size_t header_bytes = header.ByteSizeLong();
     Reply reply;
-    reply.message.reserve(append_field_head(header_number, header_bytes, nullptr) + fields.size());
-    append_field_head(header_number, header_bytes, &reply.message);
+    reply.message.reserve(fsm::append_field_head(header_number, header_bytes, nullptr) +
+                          fields.size());
+    fsm::append_field_head(header_number, header_bytes, &reply.message);
     fsm::append_serialized(header, reply.message);
     reply.message += fields;
     return reply;

@@ -3,55 +3,14 @@
 #include <cstdint>
 
 #include "fsm/etcd/leases.h"
+#include "fsm/wire_writer.h"
 #include "mvccpb/kv.pb.h"
 
 namespace cairn::server::etcd {
-namespace {
 
-std::size_t append_tagged_varint(int tag, std::uint64_t number, std::string* out) {
-    std::size_t bytes = 2;
-    if (out != nullptr) {
-        *out += static_cast<char>(tag);
-    }
-    for (; number >= 0x80; number >>= 7U, ++bytes) {
-        if (out != nullptr) {
-            *out += static_cast<char>(number | 0x80U);
-        }
-    }
-    if (out != nullptr) {
-        *out += static_cast<char>(number);
-    }
-    return bytes;
-}
-
-// These two leave out defaults, as protobuf does.
-std::size_t append_number_field(int number, std::uint64_t value, std::string* out) {
-    return value == 0 ? 0 : append_tagged_varint(number << 3, value, out);
-}
-
-std::size_t append_bytes_field(int number, std::string_view value, std::string* out) {
-    const std::size_t bytes = value.empty() ? 0 : append_field_head(number, value.size(), out);
-    if (out != nullptr) {
-        *out += value;
-    }
-    return bytes;
-}
-
-// `append_content` is called for the size first.
-template <class AppendContent>
-std::size_t append_message_field(int number, AppendContent append_content, std::string* out) {
-    const std::size_t bytes = append_field_head(number, append_content(nullptr), out);
-    if (out != nullptr) {
-        append_content(out);
-    }
-    return bytes;
-}
-
-}  // namespace
-
-std::size_t append_field_head(int number, std::size_t content_bytes, std::string* out) {
-    return append_tagged_varint(number << 3 | 2, content_bytes, out) + content_bytes;
-}
+using fsm::append_bytes_field;
+using fsm::append_message_field;
+using fsm::append_number_field;
 
 std::size_t append_key_value(int number, std::string_view name, const fsm::Value& value,
                              std::string* out) {

@@ -12,10 +12,8 @@
 
 namespace cairn::server::etcd {
 
-// Each appends one field to `out`, unless that is null, and returns its size.
+// Each appends one field, like the functions of fsm/wire_writer.h.
 
-// Only what comes before the content of a message, but the size includes the content.
-std::size_t append_field_head(int number, std::size_t content_bytes, std::string* out);
 // A mvccpb.KeyValue. The value may lack its bytes.
 std::size_t append_key_value(int number, std::string_view name, const fsm::Value& value,
                              std::string* out);

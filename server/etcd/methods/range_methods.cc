@@ -10,6 +10,7 @@
 
 #include "fsm/etcd/txn.h"
 #include "fsm/serialize.h"
+#include "fsm/wire_writer.h"
 #include "server/etcd/methods/key_value.h"
 #include "server/etcd/methods/range_reader.h"
 
@@ -167,8 +168,8 @@ class RangeStream final : public PagedStream {
             return false;
         }
         const std::string head = reader_->is_done() ? reader_->head.SerializeAsString() : "";
-        append_field_head(etcdserverpb::RangeStreamResponse::kRangeResponseFieldNumber,
-                          head.size() + reader_->page_sent_bytes, &out);
+        fsm::append_field_head(etcdserverpb::RangeStreamResponse::kRangeResponseFieldNumber,
+                               head.size() + reader_->page_sent_bytes, &out);
         out += head;
         append_items(reader_->page, &out);
         drop_page();
