@@ -15,6 +15,7 @@
 #include "fsm/text.h"
 #include "fsm/transaction.h"
 #include "fsm/wire_format.h"
+#include "fsm/wire_writer.h"
 
 namespace cairn::fsm {
 
@@ -24,14 +25,9 @@ namespace seed = ::atomix::multiraft::atomic::value::v1;
 
 constexpr std::int64_t nanoseconds_per_second = 1'000'000'000;
 
-// These append a string or a message as protobuf writes it, for fields 1 to 15.
-void append_header(int number, std::size_t size_bytes, std::string& out) {
-    out += static_cast<char>(number << 3 | 2);
-    append_varint(size_bytes, out);
-}
-
+// Unlike append_bytes_field(), it also writes an empty one.
 void append_field(int number, std::string_view bytes, std::string& out) {
-    append_header(number, bytes.size(), out);
+    append_field_head(number, bytes.size(), &out);
     out += bytes;
 }
 
@@ -59,26 +55,43 @@ void set_idempotency(const Idempotency& idempotency, auto& message) {
     message.set_idempotency_fingerprint(idempotency.fingerprint);
 }
 
-// Sets the fields that a set and an update have in common, and appends `command`. `input` is its
-// SetInput or UpdateInput. Callers reuse the command, so that a write needs no allocations.
-void append_write(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
-                  const Idempotency& idempotency, WantedMarks marks, server::v1::Command& command,
-                  auto& input, std::string& out) {
-    constexpr std::size_t kept_bytes_max = std::size_t{16} << 10U;
-    command.mutable_value()->mutable_name()->assign(name);
-    set_idempotency(idempotency, *command.mutable_value());
-    set_wanted_marks(marks, *command.mutable_value());
-    input.mutable_value()->assign(value);
-    if (ttl_ns) {
-        input.mutable_ttl()->set_seconds(*ttl_ns / nanoseconds_per_second);
-        input.mutable_ttl()->set_nanos(static_cast<std::int32_t>(*ttl_ns % nanoseconds_per_second));
-    } else {
-        input.clear_ttl();
-    }
-    append_serialized(command, out);
-    if (value.size() > kept_bytes_max) {
-        std::string().swap(*input.mutable_value());
-    }
+std::size_t append_ttl_field(int number, std::int64_t ttl_ns, std::string* out) {
+    using google::protobuf::Duration;
+    const auto append_content = [ttl_ns](std::string* to) {
+        const auto seconds = static_cast<std::uint64_t>(ttl_ns / nanoseconds_per_second);
+        const auto nanos = static_cast<std::uint64_t>(ttl_ns % nanoseconds_per_second);
+        const std::size_t bytes = append_number_field(Duration::kSecondsFieldNumber, seconds, to);
+        return bytes + append_number_field(Duration::kNanosFieldNumber, nanos, to);
+    };
+    return append_message_field(number, append_content, out);
+}
+
+// Appends the command of a set or an update. `append_input` writes the field `input_number` of its
+// AtomicValueInput. Fingerprints are hashes of these bytes, so they must never change.
+void append_write(std::string_view name, int input_number, const auto& append_input,
+                  bool create_only, const Idempotency& idempotency, WantedMarks marks,
+                  std::string& out) {
+    using server::v1::ValueCommand;
+    const auto append_choice = [&](std::string* to) {
+        return append_message_field(input_number, append_input, to);
+    };
+    const auto append_fields = [&](std::string* to) {
+        std::size_t bytes = append_bytes_field(ValueCommand::kNameFieldNumber, name, to);
+        bytes += append_message_field(ValueCommand::kInputFieldNumber, append_choice, to);
+        bytes += append_number_field(ValueCommand::kCreateOnlyFieldNumber, create_only, to);
+        bytes += append_bytes_field(ValueCommand::kIdempotencyKeyFieldNumber, idempotency.key, to);
+        bytes += append_fixed64_field(ValueCommand::kIdempotencyFingerprintFieldNumber,
+                                      idempotency.fingerprint, to);
+        if (marks.is_lock) {
+            bytes += append_tagged_varint(ValueCommand::kLockFieldNumber << 3, *marks.is_lock, to);
+        }
+        return bytes + append_number_field(ValueCommand::kTypeFieldNumber,
+                                           static_cast<std::uint64_t>(marks.type), to);
+    };
+    const std::size_t bytes = append_fields(nullptr);
+    out.reserve(out.size() + bytes + command_envelope_bytes);
+    append_field_head(server::v1::Command::kValueFieldNumber, bytes, &out);
+    append_fields(&out);
 }
 
 void encode_value(const Value& value, server::v1::StoredValue& message) {
@@ -126,19 +139,26 @@ std::optional<Output> find_outcome(const StateMachine& machine, const Idempotenc
 void encode_set(std::string_view name, std::string_view value, std::optional<std::int64_t> ttl_ns,
                 bool create_only, std::string& out, const Idempotency& idempotency,
                 WantedMarks marks) {
-    thread_local server::v1::Command command;
-    command.mutable_value()->set_create_only(create_only);
-    append_write(name, value, ttl_ns, idempotency, marks, command,
-                 *command.mutable_value()->mutable_input()->mutable_set(), out);
+    using seed::SetInput;
+    const auto append_set = [&](std::string* to) {
+        const std::size_t bytes = append_bytes_field(SetInput::kValueFieldNumber, value, to);
+        return bytes + (ttl_ns ? append_ttl_field(SetInput::kTtlFieldNumber, *ttl_ns, to) : 0);
+    };
+    append_write(name, seed::AtomicValueInput::kSetFieldNumber, append_set, create_only,
+                 idempotency, marks, out);
 }
 
 void encode_update(std::string_view name, std::string_view value,
                    std::optional<std::int64_t> ttl_ns, Index prev_index, std::string& out,
                    const Idempotency& idempotency, WantedMarks marks) {
-    thread_local server::v1::Command command;
-    seed::UpdateInput& update = *command.mutable_value()->mutable_input()->mutable_update();
-    update.set_prev_index(prev_index);
-    append_write(name, value, ttl_ns, idempotency, marks, command, update, out);
+    using seed::UpdateInput;
+    const auto append_update = [&](std::string* to) {
+        std::size_t bytes = append_bytes_field(UpdateInput::kValueFieldNumber, value, to);
+        bytes += append_number_field(UpdateInput::kPrevIndexFieldNumber, prev_index, to);
+        return bytes + (ttl_ns ? append_ttl_field(UpdateInput::kTtlFieldNumber, *ttl_ns, to) : 0);
+    };
+    append_write(name, seed::AtomicValueInput::kUpdateFieldNumber, append_update, false,
+                 idempotency, marks, out);
 }
 
 void encode_delete(std::string_view name, Index prev_index, std::string& out,
@@ -167,12 +187,11 @@ void encode_transaction(const server::v1::Transaction& transaction, std::string&
     server::v1::TransactionCommand after;
     set_idempotency(idempotency, after);
     const std::size_t bytes = transaction.ByteSizeLong();
-    const std::size_t all_bytes = 1 + google::protobuf::io::CodedOutputStream::VarintSize64(bytes) +
-                                  bytes + after.ByteSizeLong();
-    constexpr std::size_t later_bytes = 32;  // this header, and the sender
-    out.reserve(out.size() + all_bytes + later_bytes);
-    append_header(server::v1::Command::kTransactionFieldNumber, all_bytes, out);
-    append_header(server::v1::TransactionCommand::kTransactionFieldNumber, bytes, out);
+    constexpr int number = server::v1::TransactionCommand::kTransactionFieldNumber;
+    const std::size_t all_bytes = append_field_head(number, bytes, nullptr) + after.ByteSizeLong();
+    out.reserve(out.size() + all_bytes + command_envelope_bytes);
+    append_field_head(server::v1::Command::kTransactionFieldNumber, all_bytes, &out);
+    append_field_head(number, bytes, &out);
     append_serialized(transaction, out);
     append_serialized(after, out);
 }
@@ -255,17 +274,16 @@ bool is_only_identity(std::string_view fields) {
     return size == fields.size();
 }
 
-}  // namespace
-
-std::optional<PlainSet> read_plain_set(std::string_view command) {
+// Returns the content of the command's first field, and puts its sender into `set`. None if that
+// field isn't `number`, or if the command has anything else.
+std::optional<std::string_view> take_plain_body(int number, std::string_view command,
+                                                PlainSet& set) {
     using server::v1::Command;
-    using server::v1::ValueCommand;
-    PlainSet set;
-    const auto size = take_header(Command::kValueFieldNumber, true, command);
+    const auto size = take_header(number, true, command);
     if (!size) {
         return std::nullopt;
     }
-    std::string_view rest = command.substr(0, *size);
+    const std::string_view body = command.substr(0, *size);
     command.remove_prefix(*size);
     constexpr char sender_tag = Command::kSenderFieldNumber << 3 | 1;  // see append_sender()
     constexpr std::size_t sender_bytes = 1 + sizeof set.sender;
@@ -279,19 +297,47 @@ std::optional<PlainSet> read_plain_set(std::string_view command) {
     } else if (!command.empty()) {
         return std::nullopt;
     }
-    const auto name_size = take_header(ValueCommand::kNameFieldNumber, true, rest);
-    if (!name_size) {
-        return std::nullopt;
-    }
-    set.name = rest.substr(0, *name_size);
-    rest.remove_prefix(*name_size);
-    if (!take_header(ValueCommand::kInputFieldNumber, false, rest) ||
-        !take_header(seed::AtomicValueInput::kSetFieldNumber, false, rest) ||
-        (!rest.empty() && !take_header(seed::SetInput::kValueFieldNumber, false, rest))) {
-        return std::nullopt;
-    }
+    return body;
+}
+
+// These two take the fields of a message that has only a name and a value.
+bool take_plain_name(int number, std::string_view& rest, PlainSet& set) {
+    const auto size = take_header(number, true, rest);
+    set.name = rest.substr(0, size.value_or(0));
+    rest.remove_prefix(set.name.size());
+    return size.has_value();
+}
+
+bool take_plain_value(int number, std::string_view rest, PlainSet& set) {
+    const bool is_last = rest.empty() || take_header(number, false, rest);
     set.value = rest;
-    return set;
+    return is_last;
+}
+
+}  // namespace
+
+std::optional<PlainSet> read_plain_set(std::string_view command) {
+    using server::v1::ValueCommand;
+    PlainSet set;
+    auto rest = take_plain_body(server::v1::Command::kValueFieldNumber, command, set);
+    const bool is_plain = rest && take_plain_name(ValueCommand::kNameFieldNumber, *rest, set) &&
+                          take_header(ValueCommand::kInputFieldNumber, false, *rest) &&
+                          take_header(seed::AtomicValueInput::kSetFieldNumber, false, *rest) &&
+                          take_plain_value(seed::SetInput::kValueFieldNumber, *rest, set);
+    return is_plain ? std::optional(set) : std::nullopt;
+}
+
+std::optional<PlainSet> read_plain_put(std::string_view command) {
+    using etcdserverpb::PutRequest;
+    PlainSet put;
+    auto rest = take_plain_body(server::v1::Command::kEtcdFieldNumber, command, put);
+    const bool is_plain =
+        rest && take_header(server::v1::EtcdCommand::kTxnFieldNumber, false, *rest) &&
+        take_header(etcdserverpb::TxnRequest::kSuccessFieldNumber, false, *rest) &&
+        take_header(etcdserverpb::RequestOp::kRequestPutFieldNumber, false, *rest) &&
+        take_plain_name(PutRequest::kKeyFieldNumber, *rest, put) &&
+        take_plain_value(PutRequest::kValueFieldNumber, *rest, put);
+    return is_plain ? std::optional(put) : std::nullopt;
 }
 
 void append_comment(std::string_view comment, std::string& command) {

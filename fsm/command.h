@@ -5,6 +5,7 @@
 // don't check names and TTLs: apply() refuses invalid ones. decode_output() checks everything.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -31,6 +32,10 @@ namespace cairn::fsm {
 
 class StateMachine;
 class StateSummary;
+
+// Capacity for the header of a command's body and for its sender, so that adding them doesn't move
+// a large command.
+constexpr std::size_t command_envelope_bytes = 32;
 
 // The key under which the outcome is kept, and a hash of the request that detects another one with
 // the same key. Without a key, nothing is kept.
@@ -100,6 +105,8 @@ struct PlainSet {
 };
 // Reads a command without protobuf if it is one, written as encode_set() does.
 std::optional<PlainSet> read_plain_set(std::string_view command);
+// The same for an etcd transaction that is a single put with only a key and a value.
+std::optional<PlainSet> read_plain_put(std::string_view command);
 
 // Adds a comment to a complete command that writes values. It needs comments_version.
 void append_comment(std::string_view comment, std::string& command);

@@ -10,6 +10,7 @@
 #include "fsm/access/user_command.h"
 #include "fsm/arena_message.h"
 #include "fsm/etcd/commands.h"
+#include "fsm/etcd/txn.h"
 #include "fsm/text.h"
 #include "fsm/transaction.h"
 
@@ -105,16 +106,17 @@ Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
 }  // namespace
 
 Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
-    // Every node runs this most common command, for which protobuf's parser is much slower.
-    const std::optional<PlainSet> set = read_plain_set(bytes);
-    const Sender* const identity =
-        set && !set->identity.empty()
-            ? machine_.last_identity_.find(machine_.tokens_, set->identity)
-            : nullptr;
-    if (set && (identity != nullptr || set->identity.empty()) && !machine_.freeze_.is_frozen() &&
-        !machine_.is_suspended() && is_storable_name(set->name, machine_.version_) &&
-        set->value.size() <= value_bytes_max) {
-        set_sender(identity != nullptr ? *identity : Sender(*machine_.tokens_, set->sender), {});
+    // Every node runs these most common commands, for which protobuf's parser is much slower.
+    if (is_etcd_command(bytes)) {
+        const std::optional<PlainSet> put = read_plain_put(bytes);
+        if (put && content_fault(put->name, put->value) == Refusal::none && begin_plain(*put) &&
+            check_etcd_sender() == Status::ok) {
+            return EtcdCommands::run_plain_put(machine_, sender_.token(), *put, events_,
+                                               is_awaited);
+        }
+    } else if (const std::optional<PlainSet> set = read_plain_set(bytes);
+               set && is_storable_name(set->name, machine_.version_) &&
+               set->value.size() <= value_bytes_max && begin_plain(*set)) {
         return run(
             single_write(Output::Kind::set,
                          {.action = Write::Action::put, .name = set->name, .value = set->value}));
@@ -134,6 +136,18 @@ Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
     }
     machine_.is_cluster_full_ = command.is_cluster_full();
     return run(command, is_awaited);
+}
+
+bool StateMachine::Interpreter::begin_plain(const PlainSet& set) {
+    const Sender* const identity =
+        set.identity.empty() ? nullptr
+                             : machine_.last_identity_.find(machine_.tokens_, set.identity);
+    const bool is_usual = (identity != nullptr || set.identity.empty()) &&
+                          !machine_.freeze_.is_frozen() && !machine_.is_suspended();
+    if (is_usual) {
+        set_sender(identity != nullptr ? *identity : Sender(*machine_.tokens_, set.sender), {});
+    }
+    return is_usual;
 }
 
 Output StateMachine::Interpreter::run(const server::v1::Command& command, bool is_awaited) {
@@ -274,12 +288,17 @@ Output StateMachine::Interpreter::run(const server::v1::UserCommand& command) {
             .value = Value{Bytes(output.SerializeAsString()), machine_.applied_index_}};
 }
 
-Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command, bool is_awaited) {
+Status StateMachine::Interpreter::check_etcd_sender() const {
     if (machine_.version_ < etcd_version) {
-        return {.status = Status::invalid, .kind = Output::Kind::etcd};
+        return Status::invalid;
     }
-    if (sender_.token() == nullptr && !machine_.tokens_->trusts(sender_.id())) {
-        return {.status = Status::unauthorized, .kind = Output::Kind::etcd};
+    const bool is_stranger = sender_.token() == nullptr && !machine_.tokens_->trusts(sender_.id());
+    return is_stranger ? Status::unauthorized : Status::ok;
+}
+
+Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command, bool is_awaited) {
+    if (const Status status = check_etcd_sender(); status != Status::ok) {
+        return {.status = status, .kind = Output::Kind::etcd};
     }
     return EtcdCommands(machine_, sender_.token(), stamp_ns_, events_).run(command, is_awaited);
 }

@@ -17,10 +17,13 @@ class StateMachine::Interpreter {
 
  private:
     void set_sender(Sender sender, std::string_view administrator);
+    // Sets the sender. Returns false if the command must be parsed, which finds why it is refused.
+    bool begin_plain(const PlainSet& set);
     // Call it after set_sender(). Returns false if the comment is invalid.
     bool set_comment(std::string_view comment);
     Output run(const server::v1::Command& command, bool is_awaited);
     Status check_administrator() const;
+    Status check_etcd_sender() const;
     void set_clock(const server::v1::ClockCommand& command);
     void raise_version(const server::v1::VersionCommand& command);
     Output run(const server::v1::TokenCommand& command);

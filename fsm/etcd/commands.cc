@@ -8,6 +8,7 @@
 #include "fsm/etcd/range_scan.h"
 #include "fsm/etcd/txn_plan.h"
 #include "fsm/invariant.h"
+#include "fsm/wire_writer.h"
 
 namespace cairn::fsm {
 
@@ -33,6 +34,31 @@ Refusal refusal_for(Write::Rejection::Reason reason) {
     return Refusal::key_not_found;
 }
 
+// Appends the EtcdOutput of a transaction with a single put.
+void append_put_output(Index revision, std::string& out) {
+    using namespace etcdserverpb;
+    const auto header = [&](std::string* to) {
+        return append_number_field(ResponseHeader::kRevisionFieldNumber, revision, to);
+    };
+    const auto put = [&](std::string* to) {
+        return append_message_field(PutResponse::kHeaderFieldNumber, header, to);
+    };
+    const auto operation = [&](std::string* to) {
+        return append_message_field(ResponseOp::kResponsePutFieldNumber, put, to);
+    };
+    const auto txn = [&](std::string* to) {
+        const std::size_t bytes = append_number_field(TxnResponse::kSucceededFieldNumber, 1, to);
+        return bytes + append_message_field(TxnResponse::kResponsesFieldNumber, operation, to);
+    };
+    append_message_field(server::v1::EtcdOutput::kTxnFieldNumber, txn, &out);
+}
+
+Output etcd_output(std::string_view serialized, const StateMachine& machine) {
+    return {.kind = Output::Kind::etcd,
+            .index = machine.revision(),
+            .value = Value{Bytes(serialized), machine.applied_index()}};
+}
+
 }  // namespace
 
 Output StateMachine::EtcdCommands::run(const server::v1::EtcdCommand& command, bool is_awaited) {
@@ -51,9 +77,33 @@ Output StateMachine::EtcdCommands::run(const server::v1::EtcdCommand& command, b
     if (status != Status::ok || !is_awaited) {
         return {.status = status, .kind = Output::Kind::etcd};
     }
-    return {.kind = Output::Kind::etcd,
-            .index = machine_.revision_,
-            .value = Value{Bytes(output_.SerializeAsString()), machine_.applied_index_}};
+    return etcd_output(output_.SerializeAsString(), machine_);
+}
+
+Output StateMachine::EtcdCommands::run_plain_put(StateMachine& machine, const Token* sender,
+                                                 const PlainSet& put, std::vector<Event>& events,
+                                                 bool is_awaited) {
+    if (sender != nullptr && !sender->allows(NameUse::of_range(Access::write_only, {put.name}))) {
+        return {.status = Status::forbidden, .kind = Output::Kind::etcd};
+    }
+    const Write write{
+        .kind = Output::Kind::etcd,
+        .operations = {{.action = Write::Action::put, .name = put.name, .value = put.value}},
+        .sees_overdue = true};
+    const Write::Outcome outcome =
+        WriteEngine(machine, write, events).run(sender, [](const Write::Result& /*result*/) {});
+    if (outcome.refusal != Status::ok || !is_awaited) {
+        return {.status = outcome.refusal, .kind = Output::Kind::etcd};
+    }
+    std::string output;
+    if (outcome.failures.empty()) {
+        append_put_output(machine.revision_, output);
+    } else {
+        const Refusal refusal = refusal_for(outcome.failures.front().reason);
+        append_number_field(server::v1::EtcdOutput::kRefusalFieldNumber,
+                            static_cast<std::uint64_t>(refusal), &output);
+    }
+    return etcd_output(output, machine);
 }
 
 Status StateMachine::EtcdCommands::refuse(Refusal refusal) {

@@ -25,6 +25,10 @@ class StateMachine::EtcdCommands {
 
     // Call it once. Unless the output `is_awaited`, it gets no EtcdOutput.
     Output run(const server::v1::EtcdCommand& command, bool is_awaited);
+    // Does the same as run() for the command of read_plain_put(), without any protobuf message. The
+    // put has no content_fault().
+    static Output run_plain_put(StateMachine& machine, const Token* sender, const PlainSet& put,
+                                std::vector<Event>& events, bool is_awaited);
 
  private:
     // These fill in output_, unless they return another status than ok.

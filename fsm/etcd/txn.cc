@@ -23,10 +23,7 @@ Refusal etcd_put_fault(const etcdserverpb::PutRequest& put) {
     return put.key().empty()                            ? Refusal::no_key
            : put.ignore_value() && !put.value().empty() ? Refusal::value_provided
            : put.ignore_lease() && put.lease() != 0     ? Refusal::lease_provided
-           : put.key().size() > any_name_bytes_max      ? Refusal::key_too_long
-           : is_reserved(put.key())                     ? Refusal::reserved_key
-           : put.value().size() > value_bytes_max       ? Refusal::result_too_large
-                                                        : Refusal::none;
+                                                        : content_fault(put.key(), put.value());
 }
 
 Refusal range_fault(const RangeRequest& range) {
@@ -240,6 +237,14 @@ void add_places(const TxnRequest& txn, std::vector<bool>::const_iterator& succes
 Refusal txn_fault(const TxnRequest& txn, int ops_max) {
     const Refusal fault = size_or_part_fault(txn, ops_max);
     return fault == Refusal::none && has_duplicate(txn) ? Refusal::duplicate_key : fault;
+}
+
+Refusal content_fault(std::string_view key, std::string_view value) {
+    return key.empty()                       ? Refusal::no_key
+           : key.size() > any_name_bytes_max ? Refusal::key_too_long
+           : is_reserved(key)                ? Refusal::reserved_key
+           : value.size() > value_bytes_max  ? Refusal::result_too_large
+                                             : Refusal::none;
 }
 
 bool only_reads(const TxnRequest& txn) {

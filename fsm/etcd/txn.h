@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <string_view>
 #include <vector>
 
 #include "etcdserverpb/keys.pb.h"
@@ -49,6 +50,8 @@ void for_each_request_op(const etcdserverpb::TxnRequest& txn, const Use& use) {
 
 // Why no state allows it. The other functions are only for transactions without a fault.
 Refusal txn_fault(const etcdserverpb::TxnRequest& txn, int ops_max = txn_ops_default);
+// The same for the key and the value of a put.
+Refusal content_fault(std::string_view key, std::string_view value);
 
 bool only_reads(const etcdserverpb::TxnRequest& txn);
 bool has_put(const etcdserverpb::TxnRequest& txn);

@@ -7,7 +7,9 @@
 
 #include "fsm/arena_message.h"
 #include "fsm/etcd/txn.h"
+#include "fsm/serialize.h"
 #include "fsm/wire_format.h"
+#include "server/base/worker.h"
 #include "server/service/write_command.h"
 
 namespace cairn::server {
@@ -103,9 +105,14 @@ Result<Write> query_of(WriteEtcd& call, const Terms& terms) {
     if (std::optional<Problem> problem = check_value_size(largest_bytes, terms)) {
         return std::move(*problem);
     }
-    return Write{.command = call.command->SerializeAsString(),
-                 .repeat = call.command->etcd().has_renew_lease() ? WriteRepeat::until_leader
-                                                                  : WriteRepeat::never};
+    Result<Write> write =
+        Write{.repeat = call.command->etcd().has_renew_lease() ? WriteRepeat::until_leader
+                                                               : WriteRepeat::never};
+    if (largest_bytes > Worker::small_request_bytes_max) {
+        write->command.reserve(call.command->ByteSizeLong() + fsm::command_envelope_bytes);
+    }
+    fsm::append_serialized(*call.command, write->command);
+    return write;
 }
 
 Claim claim_of(const WriteEtcd& call) {

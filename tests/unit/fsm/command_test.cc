@@ -4,6 +4,7 @@
 #include <limits>
 #include <memory>
 #include <optional>
+#include <random>
 #include <string>
 #include <utility>
 
@@ -193,6 +194,52 @@ TEST_CASE("command: encoding appends") {
     fsm::encode_delete("a", 1, both);
     fsm::encode_set("b", long_value, 5, true, both);
     CHECK(both == "x" + first + second);
+}
+
+TEST_CASE("command: sets and updates have the bytes that protobuf writes") {
+    std::mt19937_64 random(152);
+    const auto number = [&] { return random() % 3 == 0 ? 0 : random() >> (random() % 64); };
+    const auto text = [&] { return long_value.substr(0, number() % 20'000); };
+    for (int round = 0; round < 2000; ++round) {
+        const std::string name = text();
+        const std::string content = text();
+        const std::string key = text();
+        const fsm::Idempotency idempotency{key, number()};
+        const auto ttl_ns =
+            random() % 2 == 0 ? std::optional(static_cast<std::int64_t>(number())) : std::nullopt;
+        fsm::WantedMarks marks{.type = static_cast<fsm::ValueType>(random() % 3)};
+        wire::Command message;
+        wire::ValueCommand& command = *message.mutable_value();
+        command.set_name(name);
+        command.set_idempotency_key(key);
+        command.set_idempotency_fingerprint(idempotency.fingerprint);
+        command.set_type(static_cast<wire::ValueType>(marks.type));
+        if (random() % 2 == 0) {
+            marks.is_lock = random() % 2 == 0;
+            command.set_lock(*marks.is_lock);
+        }
+        const auto fill = [&](auto& input) {
+            input.set_value(content);
+            if (ttl_ns) {
+                *input.mutable_ttl() = duration(*ttl_ns / 1'000'000'000,
+                                                static_cast<std::int32_t>(*ttl_ns % 1'000'000'000));
+            }
+        };
+        std::string encoded;
+        if (round % 2 == 0) {
+            fill(*command.mutable_input()->mutable_set());
+            command.set_create_only(random() % 2 == 0);
+            fsm::encode_set(name, content, ttl_ns, command.create_only(), encoded, idempotency,
+                            marks);
+        } else {
+            seed::UpdateInput& update = *command.mutable_input()->mutable_update();
+            fill(update);
+            update.set_prev_index(number());
+            fsm::encode_update(name, content, ttl_ns, update.prev_index(), encoded, idempotency,
+                               marks);
+        }
+        REQUIRE(encoded == message.SerializeAsString());
+    }
 }
 
 TEST_CASE("command: a plain set is read as protobuf reads it") {
