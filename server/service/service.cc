@@ -54,14 +54,10 @@ bool has_chosen_store_without_tokens(const Caller& caller) {
 
 }  // namespace
 
-NodeWait::NodeWait(const Executor& executor, Context& call_context, std::shared_ptr<Request> asked)
-    : context(call_context), request(std::move(asked)), done(executor) {
+NodeWait::NodeWait(Service& service, Context& call_context, std::shared_ptr<Request> asked)
+    : context(call_context), request(std::move(asked)), done(service.executor()) {
     context.wait = this;
-    request->on_done = [this] {
-        is_answered = true;
-        unlink();
-        done.notify();
-    };
+    request->on_done = [this, &service] { service.on_answered(*this); };
 }
 
 NodeWait::~NodeWait() {
@@ -425,7 +421,7 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
     }
     const auto asked = std::make_shared<Asked<ConfirmTokens>>(
         ConfirmTokens{.of_all_stores = !caller.has_wrong_store()});
-    NodeWait wait(executor_, context, asked);
+    NodeWait wait(*this, context, asked);
     submit(asked, wait);
     co_await wait.done.wait();
     caller.refresh(view_.tokens);
@@ -458,7 +454,7 @@ Awaitable<std::optional<Problem>> Service::confirm_tokens(Context& context, fsm:
     }
     const auto asked = std::make_shared<Asked<ConfirmTokens>>(query);
     asked->store = store;
-    NodeWait wait(executor_, context, asked);
+    NodeWait wait(*this, context, asked);
     submit(asked, wait);
     co_await wait.done.wait();
     context.caller.refresh(view_.tokens);
@@ -520,11 +516,31 @@ Awaitable<Result<std::string>> Service::hash_password(std::string password, std:
     co_return hash;
 }
 
+void Service::on_answered(NodeWait& wait) {
+    wait.is_answered = true;
+    wait.unlink();
+    if (answered_.empty()) {
+        net::post(executor_, [this, owner = weak_from_this().lock()] { resume_answered(); });
+    }
+    answered_.push_back(wait);
+}
+
+void Service::resume_answered() {
+    AutoUnlinkList<NodeWait> due;
+    due.swap(answered_);
+    while (!due.empty()) {
+        NodeWait& wait = due.front();
+        due.pop_front();
+        wait.done.resume();
+    }
+}
+
 void Service::stop() {
     if (is_stopped_.exchange(true)) {
         return;
     }
     is_draining_ = true;
+    waits_.splice(waits_.begin(), answered_);
     while (!waits_.empty()) {
         NodeWait& wait = waits_.front();
         waits_.pop_front();

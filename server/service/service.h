@@ -69,10 +69,12 @@ struct ServiceOptions {
     ChargeQueueLimits charges = {};
 };
 
+class Service;
+
 // A call while the node works on it. Internal to the service.
 class NodeWait : public AutoUnlinkHook {
  public:
-    NodeWait(const Executor& executor, Context& call_context, std::shared_ptr<Request> asked);
+    NodeWait(Service& service, Context& call_context, std::shared_ptr<Request> asked);
     ~NodeWait();
     NodeWait(const NodeWait&) = delete;
     NodeWait& operator=(const NodeWait&) = delete;
@@ -185,6 +187,11 @@ class Service : public std::enable_shared_from_this<Service> {
     std::size_t stream_count() const;
 
  private:
+    friend class NodeWait;
+
+    // A round answers many calls, so one handler of the event loop resumes them all.
+    void on_answered(NodeWait& wait);
+    void resume_answered();
     // Returns the hub of the caller's store. A sweep removes it once it is unused. Don't call this
     // after stop().
     StreamHub& hub_of(const Caller& caller);
@@ -266,6 +273,7 @@ class Service : public std::enable_shared_from_this<Service> {
     std::size_t waiting_hashes_ = 0;
     Timer sweep_timer_;
     AutoUnlinkList<NodeWait> waits_;
+    AutoUnlinkList<NodeWait> answered_;  // these have left `waits_`
     bool is_draining_ = false;
     std::atomic<bool> is_stopped_ = false;  // `hasher_` reads it too
 };
@@ -303,7 +311,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     AskedPointer<Query> asked;
     if (!problem) {
         asked = make_request(*query, context, claim);
-        NodeWait wait(executor_, context, asked);
+        NodeWait wait(*this, context, asked);
         submit(asked, wait);
         co_await wait.done.wait();
         problem = conclude(wait, claim);
@@ -395,7 +403,7 @@ Awaitable<std::optional<Problem>> Service::make_room(Context& context, const Cla
     std::optional<Problem> problem = has_room ? admit(context, claim) : no_room(false);
     if (!problem) {
         asked->store = claim.store.value_or(context.caller.store_id());
-        NodeWait wait(executor_, context, asked);
+        NodeWait wait(*this, context, asked);
         submit(asked, wait);
         co_await wait.done.wait();
         problem = conclude(wait, claim);

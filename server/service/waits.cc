@@ -46,7 +46,7 @@ bool Service::begin_wait(const Write& write, NodeWait& wait) const {
 
 // The answer takes the wait out of `waits_`, perhaps at once.
 void Service::end_wait(NodeWait& wait, Failure failure) {
-    if (wait.is_linked() && std::exchange(wait.awaited, std::nullopt)) {
+    if (wait.is_linked() && !wait.is_answered && std::exchange(wait.awaited, std::nullopt)) {
         backend_.submit(EndWait{wait.request, failure});
     }
 }

@@ -57,7 +57,7 @@ Awaitable<std::optional<Problem>> Service::repeat_write(Context& context, const 
         const fsm::StoreId store = asked->store;
         asked = std::make_shared<Asked<Write>>(std::move(asked->query));
         asked->store = store;
-        NodeWait wait(executor_, context, asked);
+        NodeWait wait(*this, context, asked);
         submit(asked, wait, static_cast<int>(left_ns / ns_per_ms));
         co_await wait.done.wait();
         std::optional<Problem> again = conclude(wait, claim);
