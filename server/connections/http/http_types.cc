@@ -27,12 +27,6 @@ int parse_weight(std::string_view text) {
 
 }  // namespace
 
-std::size_t HttpRequest::count(std::string_view name) const {
-    return static_cast<std::size_t>(std::count_if(
-        headers.begin(), headers.end(),
-        [name](const auto& header) { return equal_ignoring_case(header.first, name); }));
-}
-
 std::vector<std::string_view> HttpRequest::elements(std::string_view name, char separator) const {
     std::vector<std::string_view> all;
     for (const auto& [field, value] : headers) {

@@ -5,7 +5,9 @@
 #pragma once
 
 #include <algorithm>
+#include <bitset>
 #include <cstddef>
+#include <initializer_list>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -14,21 +16,60 @@ namespace cairn::server {
 
 // For ASCII. Inline, because a request compares dozens of names, and most differ in size.
 inline bool equal_ignoring_case(std::string_view a, std::string_view b) {
-    return std::ranges::equal(a, b, [](char x, char y) {
-        return x == y || ((x ^ y) == 0x20 && (x | 0x20) >= 'a' && (x | 0x20) <= 'z');
-    });
+    return a == b || std::ranges::equal(a, b, [](char x, char y) {
+               return x == y || ((x ^ y) == 0x20 && (x | 0x20) >= 'a' && (x | 0x20) <= 'z');
+           });
 }
+
+// The names and values of a request's headers, in order and as sent.
+class HttpHeaders {
+ public:
+    using Header = std::pair<std::string_view, std::string_view>;
+
+    HttpHeaders() = default;
+    HttpHeaders(std::initializer_list<Header> headers) {
+        for (const auto& [name, value] : headers) {
+            emplace_back(name, value);
+        }
+    }
+
+    void emplace_back(std::string_view name, std::string_view value) {
+        all_.emplace_back(name, value);
+        name_sizes_.set(name.size() % name_sizes_.size());
+    }
+    void clear() {
+        all_.clear();
+        name_sizes_.reset();
+    }
+
+    // False if no name has the size of this one. Most names that a node looks for are missing.
+    bool may_have(std::string_view name) const {
+        return name_sizes_[name.size() % name_sizes_.size()];
+    }
+    auto begin() const { return all_.begin(); }
+    auto end() const { return all_.end(); }
+    std::size_t size() const { return all_.size(); }
+    bool empty() const { return all_.empty(); }
+    friend bool operator==(const HttpHeaders&, const HttpHeaders&) = default;
+
+ private:
+    std::vector<Header> all_;
+    std::bitset<64> name_sizes_;
+};
 
 struct HttpRequest {
     std::string_view method;
     std::string_view target;     // a path with its query, or "*"; still encoded
     std::string_view authority;  // of a URL with a host; otherwise data() == nullptr
-    std::vector<std::pair<std::string_view, std::string_view>> headers;  // in order, as sent
+    HttpHeaders headers;
     std::string_view body;
     bool upgrade_websocket = false;  // a valid WebSocket handshake
 
     // The first header of that name, in any case. Without one, data() == nullptr.
     std::string_view header(std::string_view name) const {
+        if (!headers.may_have(name)) {
+            return {};
+        }
         for (const auto& [field, value] : headers) {
             if (equal_ignoring_case(field, name)) {
                 return value.data() == nullptr ? std::string_view("") : value;
@@ -36,7 +77,14 @@ struct HttpRequest {
         }
         return {};
     }
-    std::size_t count(std::string_view name) const;
+    std::size_t count(std::string_view name) const {
+        const auto is_named = [name](const auto& header) {
+            return equal_ignoring_case(header.first, name);
+        };
+        return headers.may_have(name)
+                   ? static_cast<std::size_t>(std::ranges::count_if(headers, is_named))
+                   : 0;
+    }
     // Of all headers of that name, which are lists. Without blanks.
     std::vector<std::string_view> elements(std::string_view name, char separator = ',') const;
     bool is_write() const {

@@ -80,7 +80,9 @@ HttpRequest GrpcHead::json_request() const {
     http.method = verb_;
     http.target = other_path_;
     http.authority = authority_ ? std::string_view(*authority_) : std::string_view();
-    http.headers.assign(headers_.begin(), headers_.end());
+    for (const auto& [name, value] : headers_) {
+        http.headers.emplace_back(name, value);
+    }
     return http;
 }
 

@@ -12,7 +12,7 @@ namespace {
 const std::string trace_id = "4bf92f3577b34da6a3ce929d0e0e4736";
 const std::string good = "00-" + trace_id + "-00f067aa0ba902b7-01";
 
-HttpRequest request_with(std::vector<std::pair<std::string_view, std::string_view>> headers) {
+HttpRequest request_with(HttpHeaders headers) {
     HttpRequest request;
     request.headers = std::move(headers);
     return request;
