@@ -288,6 +288,7 @@ connection_sources = files(
 # the HTTP API: its session, routes and formats; the OpenAPI document
 gateway_sources = files(
   'gateway/http_session.cc',
+  'gateway/response_batch.cc',
   'gateway/standard_headers.cc',
   'gateway/formats/atomic_value.cc',
   'gateway/formats/cluster_json.cc',

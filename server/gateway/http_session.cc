@@ -81,7 +81,8 @@ void HttpSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket sock
 }
 
 HttpSession::HttpSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
-    : HttpConnection(std::move(gateway), std::move(socket)) {}
+    : HttpConnection(std::move(gateway), std::move(socket)),
+      responses_(net::use_service<ResponseBatch>(gateway_->executor.context())) {}
 
 void HttpSession::turn_away() {
     if (reader_.is_reading_head()) {
@@ -104,7 +105,7 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
         std::optional<HttpResponse> response;
         const bool has_head = co_await reader.read_head();
         if (has_head) {
-            response = co_await session.respond();
+            co_await session.respond(response);
         }
         if (session.is_closed() || (!response && !reader.refusal())) {
             co_return;
@@ -124,14 +125,15 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
         if (body.size() <= copied_body_bytes_max) {
             session.head_ += std::exchange(body, {});
         }
-        const std::string_view head =
-            body.empty() ? session.write_at_once(session.head_) : session.head_;
-        bool is_sent = true;
-        if (head.empty()) {
-            // Other connections have their turn. The next request often arrives meanwhile, which
-            // saves a read that finds nothing.
-            co_await net::post(session.gateway_->executor, net::deferred);
-        } else {
+        std::string_view head = session.head_;
+        if (body.empty()) {
+            BatchedResponse batched(session.socket_, head);
+            session.responses_.add(batched);
+            co_await batched.done.wait();
+            head = batched.rest;
+        }
+        bool is_sent = head.empty();
+        if (!is_sent) {
             is_sent = co_await session.write(head, body);
         }
         if (is_sent && response->download) {
@@ -146,7 +148,7 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
     co_await reader.linger();
 }
 
-Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
+Task HttpSession::respond(std::optional<HttpResponse>& response) {
     Service& service = *gateway_->service;
     const HttpRequest& http = reader_.head().request;
     identify(credentials_of(http, is_ofrep(http) && !socket_.common_name().empty()));
@@ -155,7 +157,7 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     if (context_.caller.needs_verification() && needs_confirmation(request)) {
         co_await service.verify_jwt(context_);
         if (is_closed()) {
-            co_return std::nullopt;
+            co_return;
         }
     }
     const std::optional<Problem> surplus = take_slot(context_, purpose_of(request));
@@ -163,11 +165,10 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     if (is_whole && !reader_.take_arrived_body()) {
         is_whole = co_await reader_.read_body();
         if (!is_whole && !reader_.refusal()) {
-            co_return std::nullopt;
+            co_return;
         }
     }
     const std::int64_t received_ns = system_clock().steady_ns();
-    std::optional<HttpResponse> response;
     if (surplus) {
         response = HttpResponse(*surplus);
     } else if (!is_whole) {
@@ -177,7 +178,7 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     }
     context_.waited_ms = static_cast<int>(reader_.waited().count());
     if (!response) {
-        response = check_request(request);
+        response = check(request);
     }
     if (!response) {
         is_polling_ = request.parameters.known_index || request.parameters.wait_ms != 0 ||
@@ -202,11 +203,23 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     }
     if (response->status == 101 && reader_.has_more()) {
         // Clients must wait for the end of the handshake (RFC 6455 §4.1).
-        co_return refuse(refusal(400, "Send no data before the WebSocket handshake is complete."));
+        response = refuse(refusal(400, "Send no data before the WebSocket handshake is complete."));
+        co_return;
     }
     response->close = !is_whole || !socket_.slot().is_taken() || response->status == 429;
     complete(request, received_ns, *response);
-    co_return response;
+}
+
+std::optional<HttpResponse> HttpSession::check(ApiRequest& request) {
+    constexpr std::size_t kept_bytes_max = 128;
+    const std::string_view host = request.http.host();
+    const bool is_known = !host.empty() && host == allowed_host_;
+    request.has_allowed_host = is_known;
+    std::optional<HttpResponse> response = check_request(request);
+    if (!is_known && request.has_allowed_host && host.size() <= kept_bytes_max) {
+        allowed_host_ = host;
+    }
+    return response;
 }
 
 Awaitable<HttpResponse> HttpSession::refuse_body(ApiRequest& request) {

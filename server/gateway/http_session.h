@@ -12,6 +12,7 @@
 #include <string_view>
 
 #include "server/connections/http_connection.h"
+#include "server/gateway/response_batch.h"
 #include "server/gateway/routes/router.h"
 
 namespace cairn::server {
@@ -28,8 +29,11 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
     static Task run(std::shared_ptr<HttpSession> self);
     static Task watch_client(std::shared_ptr<HttpSession> self);
 
-    // Answers a request whose head has come. None if the client is gone before the rest.
-    Awaitable<std::optional<HttpResponse>> respond();
+    // Answers a request whose head has come. It sets no response if the client is gone before the
+    // rest.
+    Task respond(std::optional<HttpResponse>& response);
+    // check_request(), which needn't check the same host again.
+    std::optional<HttpResponse> check(ApiRequest& request);
     bool may_send_body(const ApiRequest& request) const;
     Awaitable<HttpResponse> refuse_body(ApiRequest& request);
     // For room to work on a large body, and for the cluster's word on an unknown token. Returns the
@@ -46,7 +50,9 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
     // False if the connection is lost.
     Awaitable<bool> write_download(std::shared_ptr<const Download> download);
 
-    std::string head_;  // of the response, with a small body; keeps its memory
+    ResponseBatch& responses_;
+    std::string allowed_host_;  // of an earlier request; empty: none
+    std::string head_;          // of the response, with a small body; keeps its memory
     bool is_polling_ = false;
 };
 

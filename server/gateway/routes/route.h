@@ -125,10 +125,11 @@ struct ApiRequest {
     std::span<const Route> routes;  // of the path
     const Route* route = nullptr;   // of the path and the method
 
-    std::string name;           // the variable of the path; name or prefix of the query
-    bool is_name_valid = true;  // as far as its percent-encoding goes
-    bool is_write = false;      // errors then say whether it was applied
-    bool is_read = false;       // the response says with which consistency
+    std::string name;               // the variable of the path; name or prefix of the query
+    bool is_name_valid = true;      // as far as its percent-encoding goes
+    bool has_allowed_host = false;  // that check has passed, perhaps for an earlier request
+    bool is_write = false;          // errors then say whether it was applied
+    bool is_read = false;           // the response says with which consistency
     Parameters parameters;
     Precondition if_match;
     Precondition if_none_match;

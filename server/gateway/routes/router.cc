@@ -17,13 +17,23 @@
 namespace cairn::server {
 namespace {
 
+std::vector<std::span<const Route>> routes_by_path() {
+    std::vector<std::span<const Route>> groups;
+    for (std::span<const Route> rest = all_routes(); !rest.empty();) {
+        const auto is_same = [&rest](const Route& route) { return route.path == rest[0].path; };
+        groups.emplace_back(rest.begin(), std::ranges::find_if_not(rest, is_same));
+        rest = rest.subspan(groups.back().size());
+    }
+    return groups;
+}
+
 std::span<const Route> find_routes(std::string_view path) {
-    const auto matches = [path](const Route& route) {
+    static const std::vector<std::span<const Route>> groups = routes_by_path();
+    const auto found = std::ranges::find_if(groups, [path](std::span<const Route> group) {
+        const Route& route = group.front();
         return route.has_variable() ? path.starts_with(route.fixed_path) : path == route.path;
-    };
-    const std::span<const Route> routes = all_routes();
-    const auto first = std::ranges::find_if(routes, matches);
-    return {first, std::find_if_not(first, routes.end(), matches)};
+    });
+    return found == groups.end() ? std::span<const Route>() : *found;
 }
 
 const Route* find_method(std::span<const Route> found, std::string_view method) {
@@ -50,10 +60,13 @@ HttpResponse wrong_method(int status, std::string_view detail) {
 }
 
 // Whether the request is for this node, and for one of its routes.
-std::optional<HttpResponse> check_destination(const ApiRequest& request) {
+std::optional<HttpResponse> check_destination(ApiRequest& request) {
     const HttpRequest& http = request.http;
-    if (const auto refusal = host_refusal(http, request.options.allowed_hosts)) {
-        return Problem{Reason::host_not_allowed, *refusal};
+    if (!request.has_allowed_host) {
+        if (const auto refusal = host_refusal(http, request.options.allowed_hosts)) {
+            return Problem{Reason::host_not_allowed, *refusal};
+        }
+        request.has_allowed_host = true;
     }
     if (request.route == nullptr && method_name(http.method) == other_method) {
         return wrong_method(501, "The method " + shown(http.method) + " is not supported.");

@@ -48,6 +48,18 @@ TEST_CASE("http session: a get is asked of the node and answered, again and agai
     CHECK_FALSE(client.has_ended());
 }
 
+TEST_CASE("http session: each request of a connection needs an allowed host") {
+    GatewayFixture fixture;
+    fixture.node.answer_at_once();
+    TestClient client = fixture.connect();
+    std::size_t count = 0;
+    for (const std::string host : {"localhost", "other.example", "other.example", "localhost"}) {
+        client.send("GET /v1/values/a HTTP/1.1\r\nHost: " + host + "\r\n\r\n");
+        const Answer answer = fixture.wait_for_answers(client, ++count).back();
+        CHECK((answer.body.find("--allowed-host") == std::string::npos) == (host == "localhost"));
+    }
+}
+
 TEST_CASE("http session: a request that comes byte by byte is the same request") {
     GatewayFixture fixture;
     fixture.node.answer_at_once();
