@@ -49,14 +49,18 @@ def message_of(name: str, change: int) -> str:
     return text_of({"type": "value", "name": name, "value": value_of(change), "index": change, "cursor": str(change)})
 
 
-def send(instance: Instance, method: str, path: str, body: str) -> None:
+def request(instance: Instance, method: str, path: str, body: str | None = None) -> tuple[int, bytes]:
     connection = (http.client.HTTPSConnection("127.0.0.1", instance.port, timeout=30, context=instance.tls) if instance.tls
                   else http.client.HTTPConnection("127.0.0.1", instance.port, timeout=30))
     with contextlib.closing(connection):
         connection.request(method, path, body, {"Content-Type": "application/json"})
         response = connection.getresponse()
-        text = response.read()
-        assert response.status in (200, 201, 202), (response.status, text)
+        return response.status, response.read()
+
+
+def send(instance: Instance, method: str, path: str, body: str) -> None:
+    status, text = request(instance, method, path, body)
+    assert status in (200, 201, 202), (status, text)
 
 
 class Cairn(systems.Cairn):
@@ -120,6 +124,10 @@ class TlsCairn(Pair):
     def __init__(self, program: str, options: list[str]):
         super().__init__(has_tls=True)
         self.program, self.options = os.path.abspath(program), options
+
+    def start(self) -> None:
+        super().start()
+        wait_until(lambda: all(request(each, "GET", "/readyz")[0] == 200 for each in self.instances()), 20, "Cairn is ready")
 
     def command(self, port: int) -> list[str]:
         return ["env", "CAIRN_GATEWAY_THREADS=0", self.program, "serve", "--data-dir", f"{self.directory}/{port}",
