@@ -123,8 +123,8 @@ def latency(server, load: Load) -> dict[str, float]:
     return {"from a write until a single subscriber has it, ms": deliver(server, alone)[1]}
 
 
-def numbered_names(server, load: Load, names: int, subscribers: Subscribers) -> float:
-    """Returns the microseconds for a delivery, without those that the writes need when nobody subscribes."""
+def numbered_names(server, load: Load, names: int, subscribers: Subscribers) -> tuple[float, float]:
+    """Returns the µs for a change of all names: without what the writes need when nobody subscribes, and with it."""
     instance = server.instances()[0]
 
     def publish() -> None:
@@ -147,18 +147,45 @@ def numbered_names(server, load: Load, names: int, subscribers: Subscribers) -> 
     with subscribers:
         writes_us = used_us(publish)
         subscribers.run("connect", [instance])
-        return (used_us(receive) - writes_us) / load.changes
+        all_us = used_us(receive)
+        return (all_us - writes_us) / load.changes, all_us / load.changes
 
 
 def own_names(server, load: Load) -> dict[str, float]:
     used_us = numbered_names(server, load, load.subscribers, Subscribers(load, load.subscribers, WATCH_PATH + "*"))
-    return {"CPU time for a delivery, each subscriber on its own name, µs": used_us / load.subscribers}
+    labels = "CPU time for a delivery, each subscriber on its own name, µs", "own names, with the writes, µs"
+    return {label: each_us / load.subscribers for label, each_us in zip(labels, used_us, strict=True)}
+
+
+def multiplexed(load: Load) -> Subscribers:
+    """Has as many subscriptions as the other rows have subscribers."""
+    return Subscribers(load, socket_count(load), "/v1/stream", NAMES_PER_SOCKET)
+
+
+def socket_count(load: Load) -> int:
+    return max(load.subscribers // NAMES_PER_SOCKET, 1)
 
 
 def many_names(server, load: Load) -> dict[str, float]:
-    sockets = max(load.subscribers // NAMES_PER_SOCKET, 1)
-    used_us = numbered_names(server, load, NAMES_PER_SOCKET, Subscribers(load, sockets, "/v1/stream", NAMES_PER_SOCKET))
-    return {f"CPU time for a delivery, {NAMES_PER_SOCKET} names on each socket, µs": used_us / sockets / NAMES_PER_SOCKET}
+    used_us = numbered_names(server, load, NAMES_PER_SOCKET, multiplexed(load))
+    labels = (f"CPU time for a delivery, {NAMES_PER_SOCKET} names on each socket, µs",
+              f"{NAMES_PER_SOCKET} names, with the writes, µs")
+    return {label: each_us / socket_count(load) / NAMES_PER_SOCKET for label, each_us in zip(labels, used_us, strict=True)}
+
+
+def subscribing(server, load: Load) -> dict[str, float]:
+    """The figure includes the current value, and a share of the connection."""
+    instance = server.instances()[0]
+    server.publish_each(instance, INITIAL_CHANGES, NAMES_PER_SOCKET)
+    # As in connection(), the early subscribers warm up the server and stay.
+    with multiplexed(load) as early, multiplexed(load) as subscribers:
+        early.run("connect", [instance])
+        with profiled(instance.pid, load.profile_path):
+            before_us = cpu_microseconds(instance.pid)
+            subscribers.run("connect", [instance])
+            used_us = cpu_microseconds(instance.pid) - before_us
+    each_us = used_us / socket_count(load) / NAMES_PER_SOCKET
+    return {f"CPU time for subscribing to one of {NAMES_PER_SOCKET} names, µs": each_us}
 
 
 def quiet(server, load: Load) -> dict[str, float]:
@@ -205,8 +232,8 @@ def reconnection(role: str, server, load: Load) -> dict[str, float]:
         return {f"until all have reconnected after a kill (Cairn: {role}), ms": took_ms}
 
 
-CPU_ROWS = {"delivery": delivery, "wss": wss, "own-names": own_names, "many-names": many_names, "quiet": quiet,
-            "connection": connection}
-NUMBERED_ROWS = ("own-names", "many-names")  # Nchan has no request that publishes to many channels
+CPU_ROWS = {"delivery": delivery, "wss": wss, "own-names": own_names, "many-names": many_names,
+            "subscribing": subscribing, "quiet": quiet, "connection": connection}
+NUMBERED_ROWS = ("own-names", "many-names", "subscribing")  # Nchan has no request that publishes to many channels
 ROWS = {**CPU_ROWS, "latency": latency,
         **{f"kill-{role}": functools.partial(reconnection, role) for role in ("follower", "leader")}}

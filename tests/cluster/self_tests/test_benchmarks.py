@@ -233,5 +233,5 @@ def test_websockets(directory):
                  "--load-generator", built("websocket_load"))
     check_figures(output, "delivery, cairn", "connection, nchan", "delivery, uwebsockets", "kill-leader, cairn",
                   "own-names, cairn", "many-names, uwebsockets", "quiet, cairn", "wss, cairn", "wss, nchan",
-                  "wss, uwebsockets", "latency, cairn")
-    assert "cairn / better peer" in output, output
+                  "wss, uwebsockets", "latency, cairn", "subscribing, cairn", "subscribing, uwebsockets")
+    assert "cairn / better peer" in output and "names, with the writes" in output, output
