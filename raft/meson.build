@@ -58,6 +58,7 @@ raft_io_library = static_library(
     'peers/tcp_transport.cc',
     'peers/tls.cc',
     'peers/tls_chain.cc',
+    'peers/tls_output.cc',
   ),
   include_directories: root_include,
   dependencies: [boost_asio, openssl, proto, spdlog],

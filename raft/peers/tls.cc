@@ -23,10 +23,17 @@ using boost::system::error_code;
 
 namespace {
 
-constexpr std::size_t record_bytes_max = 16 * 1024;  // RFC 8446 §5.1
 constexpr std::size_t hosts_text_bytes_max = 200;
 constexpr unsigned host_flags =
     X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
+
+// SSL_get_error() needs this before each call. Clearing an empty queue costs more than looking.
+void forget_errors() {
+    if (ERR_peek_error() != 0) {
+        ERR_clear_error();
+    }
+    errno = 0;
+}
 
 // Errors of OpenSSL, in the words of those who have to do something about them.
 class TlsCategory final : public boost::system::error_category {
@@ -336,8 +343,12 @@ void TlsIdentity::set(std::shared_ptr<TlsContext> context) {
 
 TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int socket, Side side,
                        const std::string& host)
-    : context_(std::move(context)), session_(SSL_new(context_->handle())) {
-    bool is_ready = session_ != nullptr && SSL_set_fd(session_, socket) == 1 &&
+    : context_(std::move(context)), session_(SSL_new(context_->handle())), output_(socket) {
+    BIO* const output = session_ != nullptr ? output_.new_bio() : nullptr;
+    if (output != nullptr) {
+        SSL_set0_wbio(session_, output);
+    }
+    bool is_ready = output != nullptr && SSL_set_rfd(session_, socket) == 1 &&
                     SSL_set_app_data(session_, this) == 1;
     if (is_ready && side == Side::server) {
         SSL_set_accept_state(session_);
@@ -405,8 +416,7 @@ void TlsSession::set_error(int result, error_code& error) {
 }
 
 TlsSession::Status TlsSession::handshake() {
-    ERR_clear_error();
-    errno = 0;
+    forget_errors();
     const int result = SSL_do_handshake(session_);
     if (result == 1) {
         return Status::done;
@@ -436,8 +446,7 @@ std::size_t TlsSession::read(std::span<char> into, error_code& error) {
     std::size_t total = 0;
     std::size_t bytes = 0;  // of one record at most
     do {
-        ERR_clear_error();
-        errno = 0;
+        forget_errors();
         const int result = SSL_read_ex(session_, into.data() + total, into.size() - total, &bytes);
         if (result != 1) {
             set_error(result, error);
@@ -453,8 +462,7 @@ std::size_t TlsSession::read(std::span<char> into, error_code& error) {
 }
 
 void TlsSession::peek(error_code& error) {
-    ERR_clear_error();
-    errno = 0;
+    forget_errors();
     error.clear();
     char byte = 0;
     std::size_t bytes = 0;
@@ -464,8 +472,38 @@ void TlsSession::peek(error_code& error) {
     }
 }
 
+std::string_view TlsSession::encrypt(std::span<const iovec> from) {
+    if (collected_bytes_ == 0 && output_.waiting().empty()) {
+        error_code repeated;  // by the next write()
+        output_.set_collecting(true);
+        collected_bytes_ = write_records(from, repeated);
+        output_.set_collecting(false);
+    }
+    return output_.waiting();
+}
+
+std::size_t TlsSession::count_sent(std::size_t encrypted_bytes) {
+    output_.consume(encrypted_bytes);
+    return output_.waiting().empty() ? std::exchange(collected_bytes_, 0) : 0;
+}
+
 std::size_t TlsSession::write(std::span<const iovec> from, error_code& error) {
     error.clear();
+    const int failure = output_.flush();
+    if (failure == EAGAIN) {
+        wants_write_ = true;
+        error = net::error::would_block;
+        return 0;
+    }
+    if (failure != 0) {
+        collected_bytes_ = 0;  // the caller won't offer those bytes again
+        error = {failure, boost::system::system_category()};
+        return 0;
+    }
+    return collected_bytes_ > 0 ? std::exchange(collected_bytes_, 0) : write_records(from, error);
+}
+
+std::size_t TlsSession::write_records(std::span<const iovec> from, error_code& error) {
     std::size_t written = 0;
     std::size_t skipped = 0;  // of the first buffer
     std::array<char, record_bytes_max> joined;
@@ -486,8 +524,7 @@ std::size_t TlsSession::write(std::span<const iovec> from, error_code& error) {
         }
         std::size_t bytes = 0;
         if (size > 0) {
-            ERR_clear_error();
-            errno = 0;
+            forget_errors();
             const int result = SSL_write_ex(session_, record, size, &bytes);
             if (result != 1) {
                 set_error(result, error);

@@ -19,6 +19,7 @@
 #include <sys/uio.h>
 
 #include "raft/peers/tls_chain.h"
+#include "raft/peers/tls_output.h"
 
 namespace cairn::raft {
 
@@ -97,6 +98,8 @@ class TlsSession {
     enum class Side : std::uint8_t { client, server };
     enum class Status : std::uint8_t { done, wants_read, wants_write, failed };
 
+    static constexpr std::size_t record_bytes_max = 16 * 1024;  // RFC 8446 §5.1
+
     // `socket` is non-blocking, connected and stays open as long as this. With a CA in `context`,
     // both sides check the chain of the other's certificate. A client also checks that it is for
     // `host`, a name or an IP address, unless that is empty.
@@ -125,6 +128,12 @@ class TlsSession {
     // same bytes. Reading returns eof at the end of the connection.
     std::size_t read(std::span<char> into, boost::system::error_code& error);
     std::size_t write(std::span<const iovec> from, boost::system::error_code& error);
+    // Begins a write() of at most record_bytes_max, and returns the bytes for the socket instead of
+    // sending them. The caller may send some, and then calls count_sent() before anything else.
+    // Empty after a failure, which write() reports.
+    std::string_view encrypt(std::span<const iovec> from);
+    // Returns how much of `from` is written. With 0, it is as if write() had returned would_block.
+    std::size_t count_sent(std::size_t encrypted_bytes);
     // What the last call that would block waits for.
     bool wants_write() const { return wants_write_; }
     // Whether read() may have something without the socket, which then doesn't become readable.
@@ -155,9 +164,12 @@ class TlsSession {
                                unsigned offered_bytes, void* unused);
 
     void set_error(int result, boost::system::error_code& error);
+    std::size_t write_records(std::span<const iovec> from, boost::system::error_code& error);
 
     std::shared_ptr<TlsContext> context_;
     SSL* session_;
+    TlsOutput output_;
+    std::size_t collected_bytes_ = 0;  // that encrypt() has taken, and no call has reported yet
     std::string_view protocols_;
     std::string failure_;
     bool wants_write_ = false;

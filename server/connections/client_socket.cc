@@ -5,11 +5,14 @@
 #include <cerrno>
 #include <cstdint>
 #include <span>
+#include <string_view>
 
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
+
+#include "server/connections/streams/send_ring.h"
 
 namespace cairn::server {
 
@@ -21,6 +24,30 @@ std::size_t ClientSocket::read_some(const net::mutable_buffer& into, error_code&
         tls_->read(std::span(static_cast<char*>(into.data()), into.size()), error);
     is_drained_ = error == net::error::would_block;
     return count_received(bytes);
+}
+
+bool ClientSocket::begin_ring_write(SendRing& ring, std::span<const net::const_buffer> from,
+                                    std::size_t& sent_bytes) {
+    if (!tls_) {
+        return ring.add(socket_.native_handle(), from, sent_bytes);
+    }
+    // A slow client keeps its own copy of what is encrypted, so that must be small.
+    if (net::buffer_size(from) > raft::TlsSession::record_bytes_max) {
+        return false;
+    }
+    const Parts parts = parts_of(from);
+    const std::string_view encrypted = tls_->encrypt({parts.data(), parts.size()});
+    const net::const_buffer records(encrypted.data(), encrypted.size());
+    // Without io_uring, it still pays to encrypt for all sockets before the first send.
+    if (encrypted.empty() || !ring.add(socket_.native_handle(), {&records, 1}, sent_bytes)) {
+        sent_bytes = 0;
+    }
+    return true;
+}
+
+std::size_t ClientSocket::end_ring_write(std::size_t sent_bytes) {
+    const std::size_t bytes = tls_ ? tls_->count_sent(sent_bytes) : sent_bytes;
+    return bytes > 0 ? count_sent(bytes) : 0;
 }
 
 std::size_t ClientSocket::count_received(std::size_t bytes) {

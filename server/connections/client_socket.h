@@ -8,13 +8,14 @@
 #include <cstddef>
 #include <iterator>
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/compose.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/container/small_vector.hpp>
 #include <sys/uio.h>
 
 #include "raft/peers/tls.h"
@@ -22,6 +23,8 @@
 #include "server/budget/connection_slot.h"
 
 namespace cairn::server {
+
+class SendRing;
 
 class ActivityListener {
  public:
@@ -85,14 +88,17 @@ class ClientSocket {
             }
             return count_sent(socket_.write_some(from, error));
         }
-        std::vector<iovec> parts;
-        for (auto part = net::buffer_sequence_begin(from); part != net::buffer_sequence_end(from);
-             ++part) {
-            const net::const_buffer buffer(*part);
-            parts.push_back({const_cast<void*>(buffer.data()), buffer.size()});  // only read
-        }
-        return count_sent(tls_->write(parts, error));
+        const Parts parts = parts_of(from);
+        return count_sent(tls_->write({parts.data(), parts.size()}, error));
     }
+    // Begins a write_some() that the ring's submit() carries out, with or without TLS. Unless it
+    // returns false, call end_ring_write() after submit(), and use the socket for nothing else
+    // until then. The arguments are as for SendRing::add().
+    bool begin_ring_write(SendRing& ring, std::span<const net::const_buffer> from,
+                          std::size_t& sent_bytes);
+    // Returns how many bytes are written. With 0, call write_some() with at least the same bytes:
+    // it handles a full socket and errors.
+    std::size_t end_ring_write(std::size_t sent_bytes);
     // Counts bytes for the slot's account, and returns them. Call it only after writing to plain().
     std::size_t count_sent(std::size_t bytes);
     // Whether the client has closed the connection, after it became readable. would_block: it sent
@@ -131,6 +137,19 @@ class ClientSocket {
 
  private:
     static constexpr std::size_t unmeasured_bytes_max = 4096;
+
+    using Parts = boost::container::small_vector<iovec, 4>;
+
+    template <class Buffers>
+    static Parts parts_of(const Buffers& buffers) {
+        Parts parts;
+        for (auto part = net::buffer_sequence_begin(buffers);
+             part != net::buffer_sequence_end(buffers); ++part) {
+            const net::const_buffer buffer(*part);
+            parts.push_back({const_cast<void*>(buffer.data()), buffer.size()});  // only read
+        }
+        return parts;
+    }
 
     // Returns `bytes`. They count for the slot's account at the next read or write, because they
     // may be the request that says whose connection this is.

@@ -48,10 +48,10 @@ void StreamSession::take_turn() {
 
 void StreamSession::write(SendRing* ring) {
     guarded([this, ring] {
-        if (ring != nullptr && !output_.empty() && !is_closed() && !socket_.is_secure()) {
+        if (ring != nullptr && !output_.empty() && !is_closed()) {
             output_.get(gateway_->outgoing_buffers);
-            is_in_ring_ = ring->add(socket_.plain().native_handle(), gateway_->outgoing_buffers,
-                                    ring_sent_bytes_);
+            is_in_ring_ =
+                socket_.begin_ring_write(*ring, gateway_->outgoing_buffers, ring_sent_bytes_);
         }
         if (!is_in_ring_) {
             write_some();
@@ -64,10 +64,10 @@ void StreamSession::on_submitted() {
         return;
     }
     guarded([this] {
-        if (ring_sent_bytes_ == 0) {
-            write_some();  // it handles a full socket and errors
+        if (const std::size_t bytes = socket_.end_ring_write(ring_sent_bytes_); bytes > 0) {
+            output_.consume(bytes);
         } else {
-            output_.consume(socket_.count_sent(ring_sent_bytes_));
+            write_some();
         }
     });
 }
