@@ -18,7 +18,7 @@ Topic::~Topic() = default;
 
 void Topic::put(const std::shared_ptr<QueuedEvent>& queued) {
     if (!queue_) {
-        queue_ = std::make_unique<Queue>(waiting_.front().account());
+        queue_ = std::make_unique<Queue>(waiting_.back().account());
         hub_.note_active(*queue_);
     }
     Queue& queue = *queue_;
@@ -41,7 +41,7 @@ void Topic::put(const std::shared_ptr<QueuedEvent>& queued) {
     if (const auto found = queue.newest.find(queued->event.name); found != queue.newest.end()) {
         const Entries::iterator older = found->second;
         AutoUnlinkList<Subscription>& later = std::next(older)->second.readers;
-        later.splice(later.begin(), older->second.readers);
+        later.splice(later.end(), older->second.readers);
         if (is_part_of_transaction(older->second.queued->event, queue.whole_index)) {
             queue.whole_index = queued->event.at_index;
         }
@@ -66,7 +66,11 @@ void Topic::join(Subscription& reader, const fsm::Cursor& seen) {
 bool Topic::advance(Subscription& reader, const fsm::Cursor& seen) {
     reader.unlink();
     auto* const next = const_cast<Entry*>(after(seen));
-    (next != nullptr ? next->readers : waiting_).push_back(reader);
+    if (next != nullptr) {
+        next->readers.push_front(reader);
+    } else {
+        waiting_.push_back(reader);
+    }
     if (trim() && queue_) {
         hub_.note_active(*queue_);
     }
@@ -95,7 +99,7 @@ bool Topic::trim() {
         }
     }
     if (queue_) {
-        queue_->bytes.set_account(queue_->entries.begin()->second.readers.front().account());
+        queue_->bytes.set_account(queue_->entries.begin()->second.readers.back().account());
     }
     return has_erased;
 }

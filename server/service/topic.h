@@ -31,6 +31,8 @@ class Topic {
         const std::shared_ptr<QueuedEvent> queued;
         SharedBytes::Holder holder;
         const std::uint64_t number;  // in the order of put()
+        // The slowest is last, and pays for the queue if this is the first entry. A broadcast
+        // begins at the front, so the charge doesn't move with each delivery.
         AutoUnlinkList<Subscription> readers;
     };
     using Entries = std::map<fsm::Cursor, Entry>;
