@@ -297,6 +297,7 @@ gateway_sources = files(
   'gateway/formats/plan_json.cc',
   'gateway/formats/socket_message.cc',
   'gateway/formats/socket_shorthands.cc',
+  'gateway/formats/plain_subscribe.cc',
   'gateway/formats/stream_message.cc',
   'gateway/formats/sync_json.cc',
   'gateway/formats/transaction_json.cc',

@@ -11,6 +11,7 @@
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/atomic_value.h"
+#include "server/gateway/formats/plain_subscribe.h"
 #include "server/gateway/formats/socket_shorthands.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"
@@ -84,6 +85,9 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         if (parsed.message.has_txn()) {
             drop_excess_operations(*parsed.message.mutable_txn());
         }
+        return;
+    }
+    if (parse_plain_subscribe(bytes, parsed.message)) {
         return;
     }
     auto [json, fault, id] =
