@@ -103,6 +103,7 @@ void FrameGuard::take_close(std::string_view masked) {
 void FrameGuard::end_frame() {
     if ((header_[0] & (final_bit | control_bit)) == final_bit) {
         fragments_ = 0;
+        ++message_count_;
     }
     if (fragments_ == 0) {
         message_began_.reset();

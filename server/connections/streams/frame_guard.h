@@ -49,6 +49,8 @@ class FrameGuard {
     const std::optional<TimePoint>& message_began() const { return message_began_; }
     // Of its payload.
     std::uint64_t message_bytes() const { return message_bytes_; }
+    // The number of whole messages so far. It wraps around.
+    std::uint32_t message_count() const { return message_count_; }
     // The client couldn't send until now.
     void restart_message(TimePoint now);
 
@@ -64,7 +66,8 @@ class FrameGuard {
     std::uint8_t header_bytes_ = 0;
     std::uint32_t fragments_ = 0;       // of the message that has begun
     std::uint32_t control_frames_ = 0;  // since window_began_
-    std::uint64_t payload_left_ = 0;    // of this frame
+    std::uint32_t message_count_ = 0;
+    std::uint64_t payload_left_ = 0;  // of this frame
     std::uint64_t message_bytes_ = 0;
     std::string close_payload_;  // unmasked
     std::optional<TimePoint> message_began_;

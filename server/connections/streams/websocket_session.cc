@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <utility>
@@ -80,6 +81,8 @@ class WebSocketSession : public StreamSession, public WebSocketLayer::Session {
     void on_reply(std::string frame) override;
 
     bool gather() override;
+    // Whether to skip this turn, so that the responses to a burst of messages share a write.
+    bool waits_for_burst();
     void add_frame(Outgoing message);
     void all_sent() override;
 
@@ -98,7 +101,9 @@ class WebSocketSession : public StreamSession, public WebSocketLayer::Session {
     std::string pong_;                                  // the answer to the newest ping
     std::string close_frame_;                           // once it must end
     WaitingCharge message_charge_;
-    Event room_;  // it needn't pause any more
+    Event room_;                       // it needn't pause any more
+    std::uint32_t message_count_ = 0;  // that Beast has delivered; see FrameGuard
+    std::uint8_t skips_left_ = 0;      // see waits_for_burst()
     bool is_reading_ = true;
     bool is_ping_due_ = false;
     bool is_pinged_ = false;
@@ -178,6 +183,7 @@ Task WebSocketSession::read_all(std::shared_ptr<WebSocketSession> self) {
             session.end(close_frame({close_code::bad_data, invalid_text}), true);
             continue;
         }
+        ++session.message_count_;
         session.is_reading_ = false;
         const std::optional<CloseReason> reason =
             co_await session.source_->receive(self, message, session.stream_.got_text());
@@ -247,9 +253,24 @@ void WebSocketSession::on_reply(std::string frame) {
 
 // ---- to the client
 
+// Beast delivers one message in each turn of the event loop, even if it has read dozens.
+bool WebSocketSession::waits_for_burst() {
+    constexpr std::uint8_t skips_max = 32;
+    if (skips_left_ > 0 && is_reading_ && close_frame_.empty() &&
+        message_count_ != guard_.message_count()) {
+        --skips_left_;
+        return true;
+    }
+    skips_left_ = skips_max;
+    return false;
+}
+
 bool WebSocketSession::gather() {
     if (is_close_sent_) {
         return false;
+    }
+    if (waits_for_burst()) {
+        return true;
     }
     output_.add(std::exchange(pong_, {}));
     if (std::exchange(is_ping_due_, false)) {
@@ -258,6 +279,7 @@ bool WebSocketSession::gather() {
     }
     while (close_frame_.empty() || source_->is_busy()) {
         if (is_output_full()) {
+            skips_left_ = 0;  // the next write has enough already
             return true;
         }
         if (std::optional<Outgoing> message = source_->take()) {
@@ -279,11 +301,17 @@ void WebSocketSession::add_frame(Outgoing message) {
     layer_.lend(std::move(message.shared));
     boost::system::error_code error;  // only if Beast has seen the end of the connection
     const net::const_buffer rest = net::buffer(message.rest);
-    if (message.prefix.empty()) {  // Beast needs much longer for a list of buffers
+    const std::array parts{net::buffer(std::as_const(message.prefix)), rest};
+    // Beast needs longer for a list of buffers than a copy of a short message takes.
+    if (message.prefix.empty()) {
         stream_.write_some(message.is_last, rest, error);
-    } else {
+    } else if (std::array<char, 512> joined; net::buffer_size(parts) <= joined.size()) {
+        char* const middle = std::ranges::copy(message.prefix, joined.data()).out;
+        std::ranges::copy(message.rest, middle);
         stream_.write_some(message.is_last,
-                           std::array{net::buffer(std::as_const(message.prefix)), rest}, error);
+                           net::const_buffer(joined.data(), net::buffer_size(parts)), error);
+    } else {
+        stream_.write_some(message.is_last, parts, error);
     }
     layer_.lend(nullptr);
     if (error) {

@@ -1,5 +1,6 @@
 #include "server/gateway/streams/stream_multiplexer.h"
 
+#include <iterator>
 #include <utility>
 
 #include "fsm/transaction.h"
@@ -88,13 +89,20 @@ Awaitable<std::optional<CloseReason>> StreamMultiplexer::receive(std::shared_ptr
     is_receiving_ = true;
     const bool is_large = bytes.size() > Worker::small_request_bytes_max;
     const auto parse = [this, bytes] { return parse_client_message(bytes, encoding_); };
-    ParsedMessage parsed = co_await service_.worker().run(is_large, parse);
+    ParsedMessage parsed;
+    if (is_large) {
+        parsed = co_await service_.worker().run(true, parse);
+    } else {
+        parsed = parse();
+    }
     if (parsed.error) {
         answer(error_message(parsed.id, *parsed.error, encoding_));
     } else if (!is_detached_) {
         co_await handle(std::move(owner), *parsed.id, parsed.message, bytes.size());
         // The service has a large command encoded by the worker. The next must not overtake it.
-        co_await service_.worker().run(is_large, [] { return true; });
+        if (is_large) {
+            co_await service_.worker().run(true, [] { return true; });
+        }
     }
     is_receiving_ = false;
     on_ready();
@@ -304,9 +312,7 @@ std::optional<Outgoing> StreamMultiplexer::take() {
     while (answers_.empty() && !ready_.empty()) {
         Channel& channel = ready_.front();
         ready_.pop_front();
-        if (!ready_.empty()) {
-            prefetch_object(*ready_.front().subscription);
-        }
+        prefetch();
         if (std::optional<Outgoing> next = take_from(channel)) {
             return next;
         }
@@ -318,6 +324,17 @@ std::optional<Outgoing> StreamMultiplexer::take() {
     answers_.pop_front();
     count_answer(*next.shared, -1);
     return next;
+}
+
+// A subscription's address is in its channel, so channels are loaded one step earlier.
+void StreamMultiplexer::prefetch() const {
+    if (ready_.empty()) {
+        return;
+    }
+    if (const auto second = std::next(ready_.begin()); second != ready_.end()) {
+        prefetch_object(*second);
+    }
+    prefetch_object(*ready_.front().subscription);
 }
 
 std::optional<Outgoing> StreamMultiplexer::take_from(Channel& channel) {

@@ -37,6 +37,7 @@ class StreamMultiplexer : public StreamSource {
                       StreamEncoding encoding);
 
     std::optional<Outgoing> take() override;
+    void prefetch() const override;
     std::optional<CloseReason> end_reason() const override;
     Awaitable<std::optional<CloseReason>> receive(std::shared_ptr<void> owner,
                                                   std::string_view bytes, bool is_text) override;
