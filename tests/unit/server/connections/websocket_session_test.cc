@@ -55,6 +55,23 @@ TEST_CASE("websocket: a long burst of events arrives whole and in order") {
     }
 }
 
+TEST_CASE("websocket: a burst of messages is answered in order, also before an unfinished one") {
+    for (const std::size_t count : {1U, 2U, 33U, 500U}) {
+        SocketFixture fixture;
+        SocketClient client = fixture.open("/v1/stream");
+        std::string burst;
+        for (std::size_t id = 0; id < count; ++id) {
+            burst += client_frame(Opcode::text,
+                                  json{{"id", id}, {"unsubscribe", json::object()}}.dump());
+        }
+        client.send(burst + client_frame(Opcode::text, "{", false));
+        fixture.wait_for([&] { return client.messages().size() == count; });
+        for (std::size_t id = 0; id < count; ++id) {
+            REQUIRE(json::parse(client.messages()[id]).at("id") == id);
+        }
+    }
+}
+
 TEST_CASE("websocket: the upgrade waits for the stream, and messages behind it are not lost") {
     GatewayFixture fixture;
     SocketClient client(fixture.connect());

@@ -74,6 +74,32 @@ TEST_CASE("topic: keeps a message until the slowest reader has it") {
     CHECK(bench.queued_bytes() == 0);
 }
 
+TEST_CASE("topic: a reader that stalls pays for the queue, wherever it stands among the others") {
+    constexpr UserId user_count = 4;
+    for (const Kind kind : {Kind::events, Kind::watch}) {
+        for (UserId stalled = 1; stalled <= user_count; ++stalled) {
+            StreamBench bench;
+            std::vector<std::shared_ptr<Subscription>> readers;
+            for (UserId user = 1; user <= user_count; ++user) {
+                readers.push_back(
+                    bench.subscribe_unread(stream_request(kind, "a", true, std::nullopt), user));
+                take(*readers.back());
+            }
+            for (const char* const name : {"a1", "a1", "a2", "a1", "a3", "a2"}) {
+                bench.publish({name}, 1000);
+                for (UserId user = 1; user <= user_count; ++user) {
+                    if (user != stalled) {
+                        take(*readers[user - 1]);
+                    }
+                }
+                REQUIRE(bench.queued_bytes() > 1000);
+                REQUIRE(bench.pool.account_of(stalled)->balance.of(Use::events) ==
+                        bench.queued_bytes());
+            }
+        }
+    }
+}
+
 // Against a model: each stream is its own list of what it is to hear.
 TEST_CASE("topic: in any interleaving each stream hears its events in order, each once") {
     struct Reader {
