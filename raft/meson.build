@@ -59,6 +59,7 @@ raft_io_library = static_library(
     'peers/tls.cc',
     'peers/tls_chain.cc',
     'peers/tls_output.cc',
+    'peers/tls_peer_names.cc',
   ),
   include_directories: root_include,
   dependencies: [boost_asio, openssl, proto, spdlog],
