@@ -40,9 +40,15 @@ settings_sources = files(
 # the changes on disk
 history_sources = files(
   'history/archive.cc',
+  'history/archive_digests.cc',
+  'history/archive_erasure.cc',
   'history/archive_reads.cc',
   'history/archive_retention.cc',
+  'history/archive_sources.cc',
   'history/change_file.cc',
+  'history/digest_reads.cc',
+  'history/digest_writer.cc',
+  'history/event_reader.cc',
   'history/file_writer.cc',
   'history/index_pages.cc',
   'history/orphan_files.cc',

@@ -43,6 +43,7 @@ class EndedValues {
     }
     // Whether it lacks the value of this name that entry `index` wrote.
     bool wants(std::string_view name, Index index) const;
+    bool needs_bytes() const { return !query_.keys_only; }
     // Keeps the value that the event ended, which it wants. A copy shares no memory with the state.
     void keep(const Event& event, bool is_copy);
     // Call this for the events of names() in their order. Those that filter() omits may be missing.

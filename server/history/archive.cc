@@ -9,26 +9,6 @@
 #include "server/history/archive_files.h"
 
 namespace cairn::history {
-namespace {
-
-// Each snapshot ends a file, however small. This bounds their number.
-constexpr std::uint64_t counted_bytes_min = 4096;
-
-Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
-    Archive::Span span{file.after(), file.last(), INT64_MAX, std::max(bytes, counted_bytes_min),
-                       file.id()};
-    for (const auto& section : file.footer().sections()) {
-        span.earliest_ns = std::min(span.earliest_ns, section.earliest_ns());
-    }
-    return span;
-}
-
-// Other errors, such as missing permissions or a failed read, say nothing about the content.
-bool proves_loss(const boost::system::error_code& error) {
-    return error == damage_error() || raft::is_missing(error);
-}
-
-}  // namespace
 
 // Files are deleted whole, so each is only a small part of what may be kept.
 Archive::Archive(ArchiveOptions options) : options_(std::move(options)) {
@@ -42,7 +22,8 @@ std::int64_t Archive::file_span_ns() const {
 }
 
 std::string Archive::path_of(const Span& span) const {
-    return options_.file.directory + "/" + sealed_name(span.after.place);
+    return options_.file.directory + "/" +
+           sealed_name(span.after.place, span.is_digest ? digest_ending : sealed_ending);
 }
 
 void Archive::begin_newest(const fsm::TimedCursor& after) {
@@ -57,8 +38,16 @@ void Archive::open(const fsm::TimedCursor& state) {
         spdlog::warn("can't read the history in {}: {}", options_.file.directory,
                      names.error().message());
     }
+    std::vector<std::string> digest_names;
     for (const std::string& name : names ? *names : std::vector<std::string>()) {
-        adopt(name);
+        if (name.ends_with(digest_ending)) {
+            digest_names.push_back(name);
+        } else {
+            adopt(name);
+        }
+    }
+    for (const std::string& name : digest_names) {
+        adopt_digest(name);
     }
     while (!sealed_.empty() && sealed_.back().last.place > state.place) {
         later_.push_front(sealed_.back());
@@ -78,7 +67,7 @@ void Archive::truncate(const fsm::TimedCursor& state) {
     while (!sealed_.empty() && sealed_.back().last.place > state.place) {
         const Span span = sealed_.back();
         if (span.after.place < state.place) {
-            cut(span, span.after.place, state);
+            cut(span, span.after.place, state, 0);
         } else {
             remove(span);
         }
@@ -144,7 +133,7 @@ void Archive::adopt(const std::string& name) {
             remove_file(files, path);
             return;
         }
-        cut(previous, previous.after.place, (*file)->after());
+        cut(previous, previous.after.place, (*file)->after(), 0);
     }
     insert(span_of(**file, (*file)->file_bytes()));
 }
@@ -165,6 +154,7 @@ void Archive::insert(const Span& span) {
         sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
     sealed_.insert(next, span);
     sealed_bytes_ += span.bytes;
+    may_lack_digest_ = true;
     expired_.next = expiring_.next = std::nullopt;  // a copied file has earlier records
 }
 
@@ -186,6 +176,7 @@ void Archive::unlist(const Span& span) {
     const auto found = std::ranges::partition_point(
         sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
     RAFT_ASSERT(found != sealed_.end() && found->after.place == span.after.place);
+    remove_digest_of(span);
     sealed_bytes_ -= found->bytes;
     sealed_.erase(found);
 }
@@ -230,12 +221,14 @@ IoResult<void> Archive::write(const Applied& applied) {
         }
         return {};
     };
+    const fsm::Cursor first = oldest().place;
     for (const auto& events : applied.events) {
         for (const fsm::Event& event : *events) {
-            const Record record = record_of(event);
+            Record record = record_of(event);
             RAFT_RETURN_IF_FAILED(add_side_effects(event.at_index));
             if (!reuse_until(record.end)) {
                 RAFT_RETURN_IF_FAILED(make_room(newest_, record));
+                record.omits_ended_bytes = may_omit_ended(event, first);
                 RAFT_RETURN_IF_FAILED(newest_->add(record, event));
             }
         }
@@ -301,7 +294,8 @@ bool Archive::fill(const server::v1::HistoryPart& part, const fsm::Cursor& until
     const auto add_all = [&]() -> IoResult<void> {
         for (std::string_view rest = part.records(); !rest.empty();) {
             const std::optional<Record> record = take_record(rest);
-            if (!record || record->end <= filler_->end().place || record->end > last.place) {
+            if (!record || record->omits_ended_bytes || record->end <= filler_->end().place ||
+                record->end > last.place) {
                 return damage_error();
             }
             RAFT_RETURN_IF_FAILED(make_room(filler_, *record));
@@ -320,78 +314,6 @@ bool Archive::fill(const server::v1::HistoryPart& part, const fsm::Cursor& until
     return added.has_value();
 }
 
-// ---- deleting
-
-void Archive::erase_until(const fsm::Cursor& place) {
-    floor_ = std::max(floor_, place);
-    remove_unreadable_before(place);
-    if (filler_ && filler_->after().place < place) {
-        filler_.reset();
-    }
-    if (newest_->after().place < std::min(place, end().place)) {
-        note_write(seal(newest_));
-    }
-    const bool erases = !sealed_.empty() && sealed_.front().after.place < place;
-    while (!sealed_.empty() && sealed_.front().after.place < place) {
-        const Span span = sealed_.front();
-        if (span.last.place > place) {
-            cut(span, place, span.last);
-        } else {
-            remove(span);
-        }
-    }
-    const bool had_orphans =
-        (erases || orphans_.is_due(place, utc_ns_)) && later_.empty() &&
-        orphans_.remove_until(place, options_.file, {newest_.get(), filler_.get()}, utc_ns_);
-    if (erases || had_orphans) {
-        note_write(options_.file.files->sync_directory(options_.file.directory));
-    }
-}
-
-void Archive::cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last) {
-    Writer writer;
-    const auto copy = [&](ChangeFile& file) -> IoResult<void> {
-        const int first = file.section_at(after);
-        fsm::TimedCursor begin{after, file.section_count() == 0
-                                          ? span.after.time_ns
-                                          : file.before_section(first).time_ns};
-        const auto output = [&]() -> FileWriter& {
-            writer = writer ? std::move(writer)
-                            : std::make_unique<FileWriter>(options_.file, "cut.part", begin);
-            return *writer;
-        };
-        for (int number = first; number < file.section_count(); ++number) {
-            const IoResult<std::vector<Record>> records = file.read_section(number);
-            RAFT_RETURN_IF_FAILED(records);
-            for (const Record& record : *records) {
-                if (record.end <= after) {
-                    begin.time_ns = record.time_ns;
-                } else if (record.end <= last.place) {
-                    RAFT_RETURN_IF_FAILED(output().add(record));
-                }
-            }
-        }
-        output().advance(last);
-        return writer->seal(sealed_name(after));
-    };
-    const IoResult<std::unique_ptr<ChangeFile>> file =
-        ChangeFile::open(*options_.file.files, path_of(span));
-    const IoResult<void> copied = file ? copy(**file) : file.error();
-    if (!copied) {
-        spdlog::warn("the history is shorter: can't copy a part of {}: {}", path_of(span),
-                     copied.error().message());
-    }
-    if (after != span.after.place || (!copied && proves_loss(copied.error()))) {
-        remove(span);
-    } else {  // the new file has replaced the old one, or the next start tries again
-        unlist(span);
-        unreadable_.insert(span.after.place);
-    }
-    if (copied) {
-        insert(span_of(*writer, writer->bytes()));
-    }
-}
-
 // ---- reading
 
 fsm::TimedCursor Archive::oldest() const {
@@ -404,7 +326,7 @@ fsm::TimedCursor Archive::oldest() const {
 }
 
 fsm::TimedCursor Archive::oldest_readable() const {
-    const fsm::TimedCursor first = oldest();
+    const fsm::TimedCursor first = oldest_complete();
     return first.place < expired_.last.place ? expired_.last : first;
 }
 
@@ -421,10 +343,10 @@ ArchiveStatus Archive::status() const {
         .old_bytes = old_bytes(),
         .index_bytes = newest_->index_bytes() + (filler_ ? filler_->index_bytes() : 0),
         .refused_writes = refused_writes_,
-        .retries_erasure = orphans_.has_failed(),
+        .has_work = orphans_.has_failed() || (may_digest_ && (digest_writer_ || may_lack_digest_)),
         .timeline = timeline_};
     if (is_short_) {
-        status.short_ns = std::max<std::int64_t>(age_ns(status.oldest), 0);
+        status.short_ns = std::max<std::int64_t>(age_ns(oldest_complete()), 0);
     }
     const auto next = std::ranges::partition_point(
         sealed_, [&](const Span& each) { return each.last.place <= status.oldest.place; });
@@ -474,20 +396,23 @@ IoResult<void> Archive::open_sealed(const Span& span, ReadCache::File& cached) c
 IoResult<void> Archive::read(const Span& span,
                              const std::function<IoResult<void>(ChangeFile&, RecordIndex&)>& use) {
     ++progress_;
-    const bool is_newest = span.after.place == newest_->after().place;
+    const bool is_newest = !span.is_digest && span.after.place == newest_->after().place;
     ReadCache::File cached = options_.cache->take(span.file_id);
     IoResult<void> used = is_newest ? newest_->open_for_reading() : open_sealed(span, cached);
     if (ChangeFile* const file = is_newest ? newest_.get() : cached.sealed.get()) {
         used = used ? use(*file, cached.records) : used;
         file->close();
     }
-    if (used) {
+    if (used || used.error() == lost_source_error()) {
         options_.cache->put(std::move(cached), options_.cache_bytes_max);
         return used;
     }
     const std::string path =
         is_newest ? options_.file.directory + "/" + std::string(newest_name) : path_of(span);
-    if (proves_loss(used.error())) {
+    if (proves_loss(used.error()) && span.is_digest) {
+        spdlog::warn("can't read {}: {}; it will be written again", path, used.error().message());
+        remove_digest_of(span);
+    } else if (proves_loss(used.error())) {
         spdlog::warn("the history is shorter: {} is damaged: {}", path, used.error().message());
         if (is_newest) {
             begin_newest(end());

@@ -4,6 +4,9 @@
 // to be filled from another node. The newest file is sealed before each snapshot. So a start needs
 // no recovery: the log brings all later changes again, and the archive writes those that it lacks.
 //
+// A large value is stored once: the record that ends it refers to the one that wrote it. So the
+// first files after a hole or a deletion may serve only as sources; see oldest_complete().
+//
 // A file that can't be written, is damaged, or can't be opened at the start makes a hole, with a
 // warning in the log. A read error deletes a file only if it proves damage.
 // For one thread at a time. It blocks, and is told the time. No file stays open between calls.
@@ -19,6 +22,8 @@
 #include <string>
 #include <vector>
 
+#include "server/history/digest_writer.h"
+#include "server/history/file_span.h"
 #include "server/history/file_writer.h"
 #include "server/history/orphan_files.h"
 #include "server/history/read_cache.h"
@@ -71,10 +76,12 @@ struct Retention {
     std::int64_t utc_ns = 0;      // the present, by the clock that stamped the last entry
     fsm::Index erased_index = 0;  // nothing up to this entry may stay
     Allowance allowance = {};
+    // Only from cluster version 26 on, because the last release wouldn't erase a digest's names.
+    bool may_digest = false;
 };
 
 struct ArchiveStatus {
-    fsm::TimedCursor oldest;  // from here on it has everything
+    fsm::TimedCursor oldest;  // from here on it has all records
     // These two are as of the last expire().
     fsm::TimedCursor oldest_readable = {};
     fsm::Index expiring_index = 0;  // the last entry that is older than lasting_ns()
@@ -84,7 +91,7 @@ struct ArchiveStatus {
     std::uint64_t old_bytes = 0;       // of the files that have only old changes
     std::uint64_t index_bytes = 0;     // in memory; sealing the newest file frees them
     std::uint64_t refused_writes = 0;  // counts those that found the disk full
-    bool retries_erasure = false;      // forgotten changes may remain until a later retain()
+    bool has_work = false;             // for retain(): an erasure that has failed, or a digest
     // How far it reaches back, if a lack of space has made that less than half of recent_ns().
     std::optional<std::int64_t> short_ns = {};
     Timeline timeline = {};
@@ -93,13 +100,7 @@ struct ArchiveStatus {
 class Archive {
  public:
     // A file, sealed or not. Valid until the next change.
-    struct Span {
-        fsm::TimedCursor after;
-        fsm::TimedCursor last;
-        std::int64_t earliest_ns = INT64_MAX;  // of its records
-        std::uint64_t bytes = 0;
-        std::uint64_t file_id = 0;  // for the cache
-    };
+    using Span = FileSpan;
 
     explicit Archive(ArchiveOptions options);
 
@@ -124,14 +125,20 @@ class Archive {
     // ---- reading
     const fsm::TimedCursor& end() const { return newest_->end(); }
     fsm::TimedCursor oldest() const;
+    // From here on, it also has the sources of the records.
+    fsm::TimedCursor oldest_complete() const;
     // Clients must get no change up to this place.
     const fsm::Cursor& expired() const { return expired_.last.place; }
-    // The later one of oldest() and expired().
+    // The later one of oldest_complete() and expired().
     fsm::TimedCursor oldest_readable() const;
     // The file with the records right after or before a place, also beyond a hole.
     std::optional<Span> span_after(const fsm::Cursor& place) const;
     std::optional<Span> span_before(const fsm::Cursor& place) const;
-    // Calls `use` with the file. If that fails, the file is gone if it was damaged.
+    // Likewise the digest of that file, if it has one.
+    std::optional<Span> digest_after(const fsm::Cursor& place) const;
+    std::optional<Span> digest_before(const fsm::Cursor& place) const;
+    // Calls `use` with the file. If that fails, the file is gone if it was damaged. `use` may read
+    // earlier files.
     IoResult<void> read(const Span& span,
                         const std::function<IoResult<void>(ChangeFile&, RecordIndex&)>& use);
 
@@ -141,6 +148,14 @@ class Archive {
     struct AgeBoundary {
         fsm::TimedCursor last = {{0}};
         std::optional<fsm::TimedCursor> next;  // the record after it, if that is known
+    };
+
+    // The files in which the records of the newest one may have their sources.
+    struct Sources {
+        std::uint64_t file_id = 0;  // of the newest file when they were chosen
+        fsm::Cursor after = {};
+        std::int64_t chosen_ns = 0;
+        std::uint64_t large_ended_bytes = 0;  // in that file, omitted or not
     };
 
     std::string path_of(const Span& span) const;
@@ -163,9 +178,12 @@ class Archive {
     void add_clock_steps(const ChangeFile& file);
     std::int64_t age_ns(const fsm::TimedCursor& place) const;
     void advance(AgeBoundary& boundary, std::int64_t age_ns_max, std::int64_t utc_ns);
-    // Keeps only the records of this file between two places.
-    void cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last);
+    // Keeps only the records of this file between two places. Those with a source up to
+    // `erased_index` get their ended values back.
+    void cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last,
+             fsm::Index erased_index);
     void erase_until(const fsm::Cursor& place);
+    void erase_files_until(const fsm::Cursor& place);
     // Deletes the oldest changes until the rest fits into the allowance.
     void give_way();
     // Deletes at least the first `bytes` of the oldest file.
@@ -176,10 +194,29 @@ class Archive {
     void note_write(const IoResult<void>& written);
     std::int64_t file_span_ns() const;
 
+    // The event is the next one of the newest file.
+    bool may_omit_ended(const fsm::Event& event, const fsm::Cursor& oldest);
+    void choose_sources(const fsm::TimedCursor& now);
+    // Counts the first files that have neither younger changes nor the sources of such changes.
+    std::size_t count_older_files(std::int64_t age_ns_max) const;
+
+    void adopt_digest(const std::string& name);
+    // Also stops writing one.
+    void remove_digest_of(const Span& span);
+    // Returns null unless enough files in a row lack one.
+    std::unique_ptr<DigestWriter> begin_digest() const;
+    void work_on_digest();
+
     ArchiveOptions options_;
-    std::deque<Span> sealed_;  // in order; they don't overlap
-    std::deque<Span> later_;   // the files that open() has kept and append() hasn't reached
-    std::uint64_t sealed_bytes_ = 0;
+    std::deque<Span> sealed_;         // in order; they don't overlap
+    std::deque<Span> later_;          // the files that open() has kept and append() hasn't reached
+    std::deque<Span> digests_;        // in order; all their files are in sealed_
+    std::uint64_t sealed_bytes_ = 0;  // with the digests
+    std::unique_ptr<DigestWriter> digest_writer_;
+    bool may_digest_ = false;
+    bool may_lack_digest_ = false;
+    bool has_digest_failed_ = false;
+    Sources sources_;
     // Where the files begin that wait for the next start, unless they expire or are erased first.
     std::set<fsm::Cursor> unreadable_;
     Timeline timeline_;

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "fsm/work_limit.h"
+#include "server/history/digest_reads.h"
+#include "server/history/event_reader.h"
 
 namespace cairn::history {
 namespace {
@@ -14,8 +16,22 @@ constexpr std::uint64_t file_opening_cost = std::uint64_t{32} << 10;
 // A file takes this much even if nothing is read from the disk.
 constexpr std::uint64_t file_visit_cost = std::uint64_t{2} << 10;
 
-bool has_section(SectionMask sections, int number) {
-    return ((sections >> static_cast<unsigned>(number)) & 1U) != 0;
+// Reads a file or a digest, and adds to `cost`.
+IoResult<void> visit_file(Archive& archive, const Archive::Span& span, std::uint64_t& cost,
+                          const auto& use) {
+    cost += file_visit_cost;
+    return archive.read(span, [&](ChangeFile& file, RecordIndex& index) {
+        const IoResult<void> result = use(EventReader{archive, file, index});
+        cost += (file.is_open() ? file_opening_cost : 0) + file.read_cost();
+        return result;
+    });
+}
+
+void use_digest(Archive& archive, const Archive::Span& digest, std::uint64_t& cost,
+                const auto& skip) {
+    // The archive logs an error, and the reader visits the files instead.
+    static_cast<void>(visit_file(archive, digest, cost,
+                                 [&](const EventReader& reader) { return skip(reader.file); }));
 }
 
 // A damaged file is gone afterwards, and the next attempt finds the hole.
@@ -24,25 +40,29 @@ Progress progress_after(const Archive& archive, const Archive::Span& span,
     if (read) {
         return is_done ? Progress::done : Progress::more;
     }
-    return archive.span_after(span.after.place) ? Progress::failed : Progress::too_old;
+    return read.error() != lost_source_error() && archive.span_after(span.after.place)
+               ? Progress::failed
+               : Progress::too_old;
 }
 
 // Calls `read_file` for the files after `place` until `has_enough` returns true. `read_file`
-// advances `place`.
-Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& read_file,
-                    const auto& has_enough) {
+// advances `place`, and so does `skip`, which gets a digest.
+Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& skip,
+                    const auto& read_file, const auto& has_enough) {
     Progress progress =
         place < archive.oldest_readable().place ? Progress::too_old : Progress::more;
     for (std::uint64_t cost = 0; progress == Progress::more && cost < read_cost_per_call.get();) {
+        if (const std::optional<Archive::Span> digest = archive.digest_after(place)) {
+            use_digest(archive, *digest, cost, skip);
+            if (place >= digest->last.place) {
+                continue;
+            }
+        }
         const std::optional<Archive::Span> span = archive.span_after(place);
         if (!span) {
             return Progress::done;
         }
-        const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& index) {
-            const IoResult<void> result = read_file(file, index);
-            cost += (file.is_open() ? file_opening_cost : file_visit_cost) + file.read_cost();
-            return result;
-        });
+        const IoResult<void> read = visit_file(archive, *span, cost, read_file);
         progress =
             progress_after(archive, *span, read, has_enough() || place >= archive.end().place);
     }
@@ -88,7 +108,7 @@ IoResult<void> read_forward(ChangeFile& file, RecordIndex& index, const fsm::Cha
             const IoResult<bool> goes_on = use(record);
             RAFT_RETURN_IF_FAILED(goes_on);
             place = record.last_of_index ? fsm::Cursor{record.end.index} : record.end;
-            if (!*goes_on) {
+            if (!*goes_on || (record.omits_ended_bytes && file.read_cost() >= cost_max)) {
                 return {};
             }
         }
@@ -97,12 +117,12 @@ IoResult<void> read_forward(ChangeFile& file, RecordIndex& index, const fsm::Cha
     return {};
 }
 
-IoResult<void> replay_file(ChangeFile& file, RecordIndex& index, Replay& replay) {
-    const fsm::NameRange names{replay.names.first, replay.names.end, true};
+IoResult<void> replay_file(const EventReader& reader, const fsm::ChangeFilter& filter,
+                           Replay& replay) {
     const auto use = [&](const Record& record) -> IoResult<bool> {
-        std::optional<fsm::Event> event = event_of(record);
+        IoResult<fsm::Event> event = reader.read(record, replay.needs_ended_values);
         if (!event) {
-            return {boost::system::in_place_error, damage_error()};
+            return {boost::system::in_place_error, event.error()};
         }
         if (event->only_adds_ttl()) {
             return true;
@@ -115,12 +135,14 @@ IoResult<void> replay_file(ChangeFile& file, RecordIndex& index, Replay& replay)
         replay.events.push_back(std::move(*event));
         return replay.events.size() < replay.events_max && replay.bytes < replay.bytes_max;
     };
-    return read_forward(file, index, {{&names, 1}}, replay.place, use);
+    return read_forward(reader.file, reader.index, filter, replay.place, use);
 }
 
-IoResult<void> keep_ended(const Record& record, fsm::EndedValues& ended) {
-    const std::optional<fsm::Event> event = record.is_event() ? event_of(record) : std::nullopt;
-    if (!event || event->ended() == nullptr) {
+IoResult<void> keep_ended(const EventReader& reader, const Record& record,
+                          fsm::EndedValues& ended) {
+    const IoResult<fsm::Event> event = reader.read(record, ended.needs_bytes());
+    RAFT_RETURN_IF_FAILED(event);
+    if (event->ended() == nullptr) {
         return damage_error();
     }
     ended.keep(*event, true);
@@ -128,7 +150,8 @@ IoResult<void> keep_ended(const Record& record, fsm::EndedValues& ended) {
 }
 
 // Only the first record of a name can have ended a value that is older than the file.
-IoResult<void> follow_whole_file(ChangeFile& file, fsm::EndedValues& ended) {
+IoResult<void> follow_whole_file(const EventReader& reader, fsm::EndedValues& ended) {
+    ChangeFile& file = reader.file;
     IoResult<void> kept;
     // If the window has the whole range, its names give the count without another look at the
     // index.
@@ -138,7 +161,7 @@ IoResult<void> follow_whole_file(ChangeFile& file, fsm::EndedValues& ended) {
         if (kept && ended.wants(name, summary.ended_index)) {
             const IoResult<Record> record = file.read_record(summary.offset);
             kept = !record                ? record.error()
-                   : record->name == name ? keep_ended(*record, ended)
+                   : record->name == name ? keep_ended(reader, *record, ended)
                                           : damage_error();
         }
         if (ended.names().is_one() && ended.names().contains(name)) {
@@ -163,20 +186,21 @@ IoResult<void> follow_whole_file(ChangeFile& file, fsm::EndedValues& ended) {
     return {};
 }
 
-IoResult<void> follow_file(ChangeFile& file, RecordIndex& index, fsm::EndedValues& ended) {
-    if (ended.followed == file.after().place && index.should_search_names(file)) {
-        return follow_whole_file(file, ended);
+IoResult<void> follow_file(const EventReader& reader, fsm::EndedValues& ended) {
+    if (ended.followed == reader.file.after().place &&
+        reader.index.should_search_names(reader.file)) {
+        return follow_whole_file(reader, ended);
     }
     const auto use = [&](const Record& record) -> IoResult<bool> {
         if (ended.wants(record.name, record.ended_index)) {
-            RAFT_RETURN_IF_FAILED(keep_ended(record, ended));
+            RAFT_RETURN_IF_FAILED(keep_ended(reader, record, ended));
         }
         if (ended.names().contains(record.name)) {
             ended.count(record.ended_index != 0, record.created());
         }
         return !ended.is_settled();
     };
-    return read_forward(file, index, ended.filter(), ended.followed, use);
+    return read_forward(reader.file, reader.index, ended.filter(), ended.followed, use);
 }
 
 SectionMask sections_by_author_and_time(const ChangeFile& file, const fsm::ChangeScan& scan) {
@@ -190,8 +214,10 @@ SectionMask sections_by_author_and_time(const ChangeFile& file, const fsm::Chang
 }
 
 // It takes no change up to `floor`, but may move the scan's place beyond it.
-IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, const fsm::Cursor& floor,
+IoResult<void> scan_file(const EventReader& reader, const fsm::Cursor& floor,
                          fsm::ChangeScan& scan) {
+    ChangeFile& file = reader.file;
+    RecordIndex& index = reader.index;
     const std::vector<fsm::NameRange> ranges = fsm::ranges_of(scan.ranges);
     const IoResult<SectionMask> sections =
         sections_for(file, index, {ranges}, sections_by_author_and_time(file, scan));
@@ -209,10 +235,8 @@ IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, const fsm::Cursor
                  ++record) {
                 if (record->end > floor && record->end <= scan.place &&
                     scan.wants(record->by, record->time_ns)) {
-                    std::optional<fsm::Event> event = event_of(*record);
-                    if (!event) {
-                        return damage_error();
-                    }
+                    IoResult<fsm::Event> event = reader.read(*record, !scan.keys_only);
+                    RAFT_RETURN_IF_FAILED(event);
                     scan.add(std::move(*event));
                 }
             }
@@ -226,8 +250,23 @@ IoResult<void> scan_file(ChangeFile& file, RecordIndex& index, const fsm::Cursor
     return {};
 }
 
-IoResult<void> copy_records(ChangeFile& file, const fsm::Cursor& after, const fsm::Cursor& until,
-                            std::size_t bytes_max, server::v1::HistoryPart& part) {
+// Appends the record in full. Returns the bytes that this has added to it.
+IoResult<std::size_t> append_in_full(const EventReader& reader, const Record& record,
+                                     std::string& out) {
+    if (!record.omits_ended_bytes) {
+        out += record.bytes;
+        return 0;
+    }
+    const IoResult<fsm::Event> event = reader.read(record);
+    RAFT_RETURN_IF_FAILED(event);
+    append_record(*event, out);
+    return event->ended()->bytes.size();
+}
+
+IoResult<void> copy_records(const EventReader& reader, const fsm::Cursor& after,
+                            const fsm::Cursor& until, std::size_t bytes_max,
+                            server::v1::HistoryPart& part) {
+    ChangeFile& file = reader.file;
     const int first = file.section_at(after);
     // Entries without records can come before the first section. A backup would take the time of
     // a later entry for a sign that the store has gone back.
@@ -238,6 +277,7 @@ IoResult<void> copy_records(ChangeFile& file, const fsm::Cursor& after, const fs
     fsm::TimedCursor last = file.last().place <= until ? file.last() : fsm::TimedCursor{until};
     std::string& bytes = *part.mutable_records();
     fsm::TimedCursor copied = begin;
+    std::size_t added_bytes = 0;  // a small section can omit many large values
     for (int number = first;
          number < file.section_count() && file.before_section(number).place < last.place;
          ++number) {
@@ -250,9 +290,13 @@ IoResult<void> copy_records(ChangeFile& file, const fsm::Cursor& after, const fs
         for (const Record& record : *records) {
             if (record.end <= after) {
                 copied.time_ns = begin.time_ns = record.time_ns;
+            } else if (record.end <= last.place && added_bytes >= bytes_max) {
+                last = copied;
             } else if (record.end <= last.place) {
-                bytes += record.bytes;
-                copied.time_ns = record.time_ns;
+                const IoResult<std::size_t> added = append_in_full(reader, record, bytes);
+                RAFT_RETURN_IF_FAILED(added);
+                added_bytes += *added;
+                copied = {record.end, record.time_ns};
             }
         }
     }
@@ -262,30 +306,9 @@ IoResult<void> copy_records(ChangeFile& file, const fsm::Cursor& after, const fs
     return {};
 }
 
-}  // namespace
-
-Progress replay(Archive& archive, Replay& replay) {
-    return read_files(
-        archive, replay.place,
-        [&](ChangeFile& file, RecordIndex& index) { return replay_file(file, index, replay); },
-        [&] { return !replay.events.empty(); });
-}
-
-Progress follow(Archive& archive, fsm::EndedValues& ended) {
-    // The index of a sealed file is faster than memory, so memory takes over only for the newest.
-    const auto has_enough = [&] {
-        const std::optional<Archive::Span> next = archive.span_after(ended.followed);
-        const bool is_at_newest = !next || next->last.place == archive.end().place;
-        return ended.is_settled() || (is_at_newest && ended.followed >= ended.disk_until);
-    };
-    return read_files(
-        archive, ended.followed,
-        [&](ChangeFile& file, RecordIndex& index) { return follow_file(file, index, ended); },
-        has_enough);
-}
-
-Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
-    const fsm::TimedCursor oldest = archive.oldest_readable();
+// Passes one file, or all those of a digest.
+Progress scan_next_file(Archive& archive, fsm::ChangeScan& scan, const fsm::TimedCursor& oldest,
+                        std::uint64_t& cost) {
     const fsm::Cursor floor = std::min(oldest.place, scan.place);
     std::optional<Archive::Span> span;
     while (!scan.is_done() && scan.place > oldest.place &&
@@ -299,14 +322,55 @@ Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
         scan.run_out(oldest);
         return Progress::too_old;
     }
-    const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& index) {
-        return scan_file(file, index, floor, scan);
-    });
+    if (const std::optional<Archive::Span> digest = archive.digest_after(span->after.place)) {
+        use_digest(archive, *digest, cost, [&](ChangeFile& file) {
+            return skip_files(file, sections_by_author_and_time(file, scan), scan);
+        });
+    }
+    IoResult<void> read;
+    if (scan.place > span->after.place) {
+        read = visit_file(archive, *span, cost, [&](const EventReader& reader) {
+            return scan_file(reader, floor, scan);
+        });
+    }
     scan.place = std::max(scan.place, floor);
     if (read && scan.place <= oldest.place) {
         scan.run_out(oldest);
     }
     return progress_after(archive, *span, read, scan.is_done());
+}
+
+}  // namespace
+
+Progress replay(Archive& archive, Replay& replay) {
+    const fsm::NameRange names{replay.names.first, replay.names.end, true};
+    const fsm::ChangeFilter filter{{&names, 1}};
+    return read_files(
+        archive, replay.place,
+        [&](ChangeFile& digest) { return skip_files(digest, filter, replay.place); },
+        [&](const EventReader& reader) { return replay_file(reader, filter, replay); },
+        [&] { return !replay.events.empty(); });
+}
+
+Progress follow(Archive& archive, fsm::EndedValues& ended) {
+    // The index of a sealed file is faster than memory, so memory takes over only for the newest.
+    const auto has_enough = [&] {
+        const std::optional<Archive::Span> next = archive.span_after(ended.followed);
+        const bool is_at_newest = !next || next->last.place == archive.end().place;
+        return ended.is_settled() || (is_at_newest && ended.followed >= ended.disk_until);
+    };
+    return read_files(
+        archive, ended.followed, [&](ChangeFile& digest) { return skip_files(digest, ended); },
+        [&](const EventReader& reader) { return follow_file(reader, ended); }, has_enough);
+}
+
+Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
+    const fsm::TimedCursor oldest = archive.oldest_readable();
+    Progress progress = Progress::more;
+    for (std::uint64_t cost = 0; progress == Progress::more && cost < read_cost_per_call.get();) {
+        progress = scan_next_file(archive, scan, oldest, cost);
+    }
+    return progress;
 }
 
 Progress read_part(Archive& archive, const fsm::Cursor& after, const fsm::Cursor& until,
@@ -321,8 +385,8 @@ Progress read_part(Archive& archive, const fsm::Cursor& after, const fsm::Cursor
     if (!span) {
         return Progress::too_old;
     }
-    const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& /*index*/) {
-        return copy_records(file, after, until, bytes_max, part);
+    const IoResult<void> read = archive.read(*span, [&](ChangeFile& file, RecordIndex& index) {
+        return copy_records({archive, file, index}, after, until, bytes_max, part);
     });
     if (!read) {
         part.Clear();

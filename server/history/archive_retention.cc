@@ -84,16 +84,18 @@ void Archive::retain(const Retention& retention) {
     if (filler_ && filler_->index_bytes() > allowance_.index_bytes) {
         note_write(seal(filler_));
     }
+    std::size_t expired_files = count_older_files(options_.keep_ns);
     for (std::uint64_t old = old_bytes(); !sealed_.empty();) {
         const bool is_too_much = sealed_bytes_ + options_.file.file_bytes > options_.bytes_max ||
                                  sealed_.size() > sealed_files_max || old > allowance_.old_bytes;
-        if (!is_too_much && age_ns(sealed_.front().last) <= options_.keep_ns) {
+        if (!is_too_much && expired_files == 0) {
             break;
         }
         if (is_too_much) {
             gave_way_until_ = floor_ = std::max(floor_, sealed_.front().last.place);
         }
         old -= std::min(old, sealed_.front().bytes);
+        expired_files -= expired_files == 0 ? 0 : 1;
         remove_unreadable_before(sealed_.front().after.place);
         remove(sealed_.front());
     }
@@ -101,14 +103,17 @@ void Archive::retain(const Retention& retention) {
     const fsm::TimedCursor first = oldest();
     set_short((is_short_ || first.place <= gave_way_until_) &&
               first.place > fsm::Cursor{retention.erased_index} &&
-              age_ns(first) < options_.recent_ns() / 2);
+              age_ns(oldest_complete()) < options_.recent_ns() / 2);
+    may_digest_ = retention.may_digest;
+    if (may_digest_) {
+        work_on_digest();
+    }
 }
 
 std::uint64_t Archive::old_bytes() const {
     std::uint64_t bytes = 0;
-    for (auto span = sealed_.begin();
-         span != sealed_.end() && age_ns(span->last) > ArchiveOptions::old_ns; ++span) {
-        bytes += span->bytes;
+    for (std::size_t count = count_older_files(ArchiveOptions::old_ns); count > 0; --count) {
+        bytes += sealed_[count - 1].bytes;
     }
     return bytes;
 }
@@ -119,6 +124,7 @@ void Archive::give_way() {
         return;
     }
     filler_.reset();
+    digest_writer_.reset();
     if (newest_->bytes() > limit && limit < small_file_bytes) {
         begin_newest(end());
     } else if (newest_->bytes() > limit) {
@@ -143,7 +149,8 @@ void Archive::cut_oldest(std::uint64_t bytes) {
         for (const auto& section : footer.sections()) {
             // The index shrinks in proportion to the records.
             if (section.offset() > bytes * footer.records_bytes() / span.bytes) {
-                return cut(span, decode_place(section.after()).place, span.last);
+                const fsm::Cursor after = decode_place(section.after()).place;
+                return cut(span, after, span.last, after.index);
             }
         }
     }

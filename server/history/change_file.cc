@@ -171,6 +171,10 @@ boost::system::error_code damage_error() {
     return boost::system::errc::make_error_code(boost::system::errc::bad_message);
 }
 
+boost::system::error_code lost_source_error() {
+    return boost::system::errc::make_error_code(boost::system::errc::no_link);
+}
+
 IoResult<std::unique_ptr<ChangeFile>> ChangeFile::open(raft::FileSystem& files,
                                                        const std::string& path,
                                                        IndexPageCache* pages) {
@@ -283,7 +287,8 @@ IoResult<Record> ChangeFile::read_record(std::uint32_t offset) {
     return record ? IoResult<Record>(*record) : damage_error();
 }
 
-IoResult<SectionMask> ChangeFile::sections_with(const fsm::NameRange& names) {
+IoResult<SectionMask> ChangeFile::sections_with(const fsm::NameRange& names,
+                                                std::size_t names_max) {
     if (section_count() == 0 || (names.first.empty() && names.is_open())) {
         return all_sections;
     }
@@ -292,7 +297,7 @@ IoResult<SectionMask> ChangeFile::sections_with(const fsm::NameRange& names) {
     RAFT_RETURN_IF_FAILED(
         visit_names(names.first, [&](std::string_view name, const NameSummary& summary) {
             const bool goes_on = found != all && names.ends_after(name);
-            found |= goes_on ? summary.sections : 0;
+            found |= !goes_on ? 0 : names_max-- == 0 ? all : summary.sections;
             return goes_on;
         }));
     return found;

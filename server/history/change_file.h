@@ -7,6 +7,9 @@
 // name or an author. The name index is sorted, in pages with a CRC32C in front; an entry is a name
 // and the varints of its NameSummary. The footer is a HistoryFooter of history.proto.
 //
+// A *digest* has this format too, but no records. Its sections stand for up to 64 files in a row,
+// so that a reader can skip the files that lack a name. Its offsets of records mean nothing.
+//
 // For one thread. Every byte is checked when it is read; damage is the error bad_message.
 #pragma once
 
@@ -33,6 +36,12 @@ inline constexpr SectionMask all_sections = UINT64_MAX;
 inline constexpr std::string_view file_magic = "CairnHS1";
 
 boost::system::error_code damage_error();
+// The archive lacks the file with a record's source.
+boost::system::error_code lost_source_error();
+
+inline bool has_section(SectionMask sections, int number) {
+    return ((sections >> static_cast<unsigned>(number)) & 1U) != 0;
+}
 
 // What one file has about a name.
 struct NameSummary {
@@ -70,6 +79,8 @@ class ChangeFile {
     bool is_open() const { return file_ != nullptr; }
     // The bytes that were read since it was opened, plus a charge for each system call.
     std::uint64_t read_cost() const { return read_cost_; }
+    // Counts what its records have cost in other files.
+    void add_read_cost(std::uint64_t cost) { read_cost_ += cost; }
 
     const server::v1::HistoryFooter& footer() const { return footer_; }
     std::size_t footer_memory_bytes() const;  // roughly
@@ -88,9 +99,19 @@ class ChangeFile {
     // Reads parts of a section. They are in order, and consist of whole records.
     IoResult<std::vector<Record>> read_extents(int number, std::span<const Extent> extents);
     IoResult<Record> read_record(std::uint32_t offset);
+    // The views from earlier reads survive the reads in `job`. Its own views end with it.
+    auto keeping_views(const auto& job) {
+        std::string kept;
+        kept.swap(read_bytes_);
+        auto result = job();
+        kept.swap(read_bytes_);
+        return result;
+    }
 
-    // Those that have a name of the range. For a range of all names it doesn't check.
-    IoResult<SectionMask> sections_with(const fsm::NameRange& names);
+    // Those that have a name of the range. It returns all if the range is that of all names, or if
+    // the file has more than `names_max` of its names.
+    IoResult<SectionMask> sections_with(const fsm::NameRange& names,
+                                        std::size_t names_max = SIZE_MAX);
     SectionMask sections_by(std::string_view author) const;
     // Visits the names from `first` on, in no certain order.
     virtual IoResult<void> visit_names(std::string_view first, const NameVisitor& visit) = 0;

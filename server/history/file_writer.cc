@@ -9,6 +9,7 @@
 #include "raft/base/crc32c.h"
 #include "raft/core/invariant.h"
 #include "raft/core/little_endian.h"
+#include "server/history/file_span.h"
 #include "server/history/timeline.h"
 #include "server/history/varint.h"
 
@@ -80,7 +81,9 @@ void FileWriter::note(const Record& record) {
         }
         return;
     }
-    const SectionMask bit = SectionMask{1} << static_cast<unsigned>(section_count() - 1);
+    if (record.omits_ended_bytes) {
+        note_source(record);
+    }
     // Copying first saves a second search for a new name. The next name reuses a needless copy.
     const std::size_t size = record.name.size();
     if (spare_name_.size() <= size) {
@@ -93,24 +96,51 @@ void FileWriter::note(const Record& record) {
     const auto [entry, is_new] = names_.try_emplace({spare_name_.data(), size}, first);
     spare_name_ = spare_name_.subspan(is_new ? size : 0);
     NameSummary& summary = entry->second;
-    summary.sections |= bit;
+    summary.sections |= last_section();
     summary.created += fsm::is_reserved(record.name) ? 0 : record.created();
-    if (record.by.empty()) {
-        return;
+    if (!record.by.empty()) {
+        note_author(record.by);
     }
-    auto author = authors_.find(record.by);
+}
+
+void FileWriter::note_source(const Record& record) {
+    if (record.ended_index <= footer_.after().index()) {
+        const fsm::Index first = footer_.first_source_index();
+        footer_.set_first_source_index(first == 0 ? record.ended_index
+                                                  : std::min(first, record.ended_index));
+        encode_place({{record.end.index}, record.time_ns}, *footer_.mutable_last_referrer());
+    }
+}
+
+void FileWriter::note_author(std::string_view name) {
+    auto author = authors_.find(name);
     if (author == authors_.end()) {
         server::v1::HistoryFooter::Author* const added = footer_.add_authors();
-        added->set_name(std::string(record.by));
+        added->set_name(std::string(name));
         author = authors_.emplace(added->name(), added).first;
     }
-    author->second->set_sections(author->second->sections() | bit);
+    author->second->set_sections(author->second->sections() | last_section());
+}
+
+SectionMask FileWriter::last_section() const {
+    return SectionMask{1} << static_cast<unsigned>(section_count() - 1);
+}
+
+void FileWriter::add_digested(const ChangeFile& file) {
+    RAFT_ASSERT(section_count() < sections_max && file.after().place == last_.place);
+    server::v1::HistoryFooter::Section& section = *footer_.add_sections();
+    section.set_earliest_ns(span_of(file, 0).earliest_ns);
+    encode_place(file.after(), *section.mutable_after());
+    for (const server::v1::HistoryFooter::Author& author : file.footer().authors()) {
+        note_author(author.name());
+    }
+    last_ = file.last();
 }
 
 IoResult<void> FileWriter::add(const Record& record, const fsm::Event& event) {
     RAFT_ASSERT(record.end > last_.place);
     note(record);
-    append_record(event, buffer_);
+    append_record(record, event, buffer_);
     return write_buffer(write_buffer_bytes);
 }
 
@@ -175,40 +205,42 @@ IoResult<void> FileWriter::flush() {
     return write_buffer(1);
 }
 
+IoResult<void> FileWriter::add_page(std::span<const IndexEntry> entries) {
+    server::v1::HistoryFooter::IndexPage& page = *footer_.add_pages();
+    page.set_first_name(std::string(entries.front().name));
+    page.set_offset(static_cast<std::uint32_t>(bytes()));
+    page.set_created_before(paged_created_);
+    constexpr std::size_t crc_bytes = sizeof(std::uint32_t);
+    std::size_t bytes_max = crc_bytes;
+    for (const IndexEntry& entry : entries) {
+        bytes_max += entry.name.size() + 5 * varint_bytes_max;
+    }
+    buffer_.resize(buffer_.size() + bytes_max);
+    char* const begin = buffer_.data() + buffer_.size() - bytes_max;
+    char* next = begin + crc_bytes;
+    for (const auto& [name, summary] : entries) {
+        next = put_varint(summary->sections, put_text(name, next));
+        next = put_varint(summary->offset, put_varint(summary->ended_index, next));
+        next = put_varint(static_cast<std::uint32_t>(summary->created + 1), next);
+        paged_created_ += summary->created;
+    }
+    raft::put_little_endian(begin, raft::crc32c({begin + crc_bytes, next}, page.offset()));
+    page.set_bytes(static_cast<std::uint32_t>(next - begin));
+    buffer_.resize(static_cast<std::size_t>(next - buffer_.data()));
+    return write_buffer(write_buffer_bytes);
+}
+
 IoResult<void> FileWriter::write_index() {
-    using Entry = std::pair<std::string_view, const NameSummary*>;
-    std::vector<Entry> sorted;
+    std::vector<IndexEntry> sorted;
     sorted.reserve(names_.size());
     for (const auto& [name, summary] : names_) {
-        sorted.emplace_back(name, &summary);
+        sorted.push_back({name, &summary});
     }
-    std::ranges::sort(sorted, {}, &Entry::first);
-    std::int32_t created = 0;
-    std::string entries;
-    for (std::span<const Entry> rest = sorted; !rest.empty();) {
-        const std::span<const Entry> some =
-            rest.first(std::min(rest.size(), index_page_names.get()));
-        rest = rest.subspan(some.size());
-        server::v1::HistoryFooter::IndexPage& page = *footer_.add_pages();
-        page.set_first_name(std::string(some.front().first));
-        page.set_offset(static_cast<std::uint32_t>(bytes()));
-        page.set_created_before(created);
-        std::size_t bytes_max = 0;
-        for (const Entry& entry : some) {
-            bytes_max += entry.first.size() + 5 * varint_bytes_max;
-        }
-        entries.resize(std::max(entries.size(), bytes_max));
-        char* next = entries.data();
-        for (const auto& [name, summary] : some) {
-            next = put_varint(summary->sections, put_text(name, next));
-            next = put_varint(summary->offset, put_varint(summary->ended_index, next));
-            next = put_varint(static_cast<std::uint32_t>(summary->created + 1), next);
-            created += summary->created;
-        }
-        const std::string_view used(entries.data(), next);
-        buffer_.append(raft::little_endian(raft::crc32c(used, page.offset()))).append(used);
-        page.set_bytes(static_cast<std::uint32_t>(bytes() - page.offset()));
-        RAFT_RETURN_IF_FAILED(write_buffer(write_buffer_bytes));
+    std::ranges::sort(sorted, {}, &IndexEntry::name);
+    for (std::span<const IndexEntry> rest = sorted; !rest.empty();) {
+        const std::size_t count = std::min(rest.size(), index_page_names.get());
+        RAFT_RETURN_IF_FAILED(add_page(rest.first(count)));
+        rest = rest.subspan(count);
     }
     return {};
 }

@@ -26,6 +26,11 @@ struct FileOptions {
     std::uint64_t file_bytes = std::uint64_t{16} << 20;  // of its records, about
 };
 
+struct IndexEntry {
+    std::string_view name;
+    const NameSummary* summary = nullptr;
+};
+
 class FileWriter final : public ChangeFile {
  public:
     // Creates the file with its first record. `name` is the one that it has until it is sealed.
@@ -37,6 +42,9 @@ class FileWriter final : public ChangeFile {
     // Records come in their order. These views have come from record_of() or take_record().
     IoResult<void> add(const Record& record, const fsm::Event& event);
     IoResult<void> add(const Record& record);
+    // A digest gets its files, and then the pages of its index, both in order.
+    void add_digested(const ChangeFile& file);
+    IoResult<void> add_page(std::span<const IndexEntry> entries);
     // No record is missing up to this place.
     void advance(const fsm::TimedCursor& last) { last_ = last; }
     const fsm::TimedCursor& end() const { return last_; }
@@ -61,6 +69,9 @@ class FileWriter final : public ChangeFile {
  private:
     IoResult<void> reopen() override { return open_file(); }
     void note(const Record& record);
+    void note_source(const Record& record);
+    void note_author(std::string_view name);
+    SectionMask last_section() const;
     bool is_section_full() const;
     IoResult<void> open_file();
     IoResult<void> write_buffer(std::size_t bytes_min);
@@ -72,6 +83,7 @@ class FileWriter final : public ChangeFile {
     std::string buffer_;
     std::uint64_t written_bytes_ = 0;
     std::size_t section_records_ = 0;
+    std::int32_t paged_created_ = 0;  // the sum over the pages so far
     std::pmr::monotonic_buffer_resource name_memory_;
     std::span<char> spare_name_;  // in name_memory_, and not in use
     std::size_t name_bytes_ = 0;

@@ -1,5 +1,6 @@
 #include "server/history/read_cache.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "raft/core/invariant.h"
@@ -42,14 +43,19 @@ void RecordIndex::Section::build(const std::vector<Record>& records, std::uint32
         [&](std::size_t row) { return replaced[row]; });
 }
 
-IoResult<std::vector<Record>> RecordIndex::read(ChangeFile& file, int number,
-                                                const fsm::ChangeFilter& filter) {
+RecordIndex::Section& RecordIndex::section_of(const ChangeFile& file, int number) {
     sections_.resize(static_cast<std::size_t>(file.section_count()));
     Section& section = sections_[static_cast<std::size_t>(number)];
     const Extent whole = file.section_extent(number);
     if (section.bytes != whole.bytes) {
         section = {.bytes = whole.bytes};
     }
+    return section;
+}
+
+IoResult<std::vector<Record>> RecordIndex::read(ChangeFile& file, int number,
+                                                const fsm::ChangeFilter& filter) {
+    Section& section = section_of(file, number);
     if (section.full_reads == full_reads_before_index) {
         std::vector<Extent> extents;
         for (const std::uint32_t row :
@@ -61,12 +67,67 @@ IoResult<std::vector<Record>> RecordIndex::read(ChangeFile& file, int number,
     IoResult<std::vector<Record>> records = file.read_section(number);
     RAFT_RETURN_IF_FAILED(records);
     if (!filter.matches_all() && ++section.full_reads == full_reads_before_index) {
-        section.build(*records, whole.offset);
+        section.build(*records, file.section_extent(number).offset);
     }
     std::erase_if(*records, [&](const Record& record) {
         return !record.is_event() || !filter.matches(record.name, replaced_index_of(record));
     });
     return records;
+}
+
+IoResult<std::vector<RecordIndex::Write>> RecordIndex::read_writes(ChangeFile& file,
+                                                                   int number) const {
+    const IoResult<std::vector<Record>> records = file.read_section(number);
+    RAFT_RETURN_IF_FAILED(records);
+    std::vector<Write> writes;
+    std::uint32_t offset = file.section_extent(number).offset;
+    for (const Record& record : *records) {
+        const Extent extent{offset, static_cast<std::uint32_t>(record.bytes.size())};
+        offset = extent.end();
+        if (record.is_event() && record.kind != Record::Kind::deleted) {
+            writes.push_back({record.end.index, hash_(record.name), extent});
+        }
+    }
+    std::ranges::sort(writes, {},
+                      [](const Write& each) { return std::pair(each.key(), each.record.offset); });
+    return writes;
+}
+
+IoResult<fsm::Bytes> RecordIndex::written_in(ChangeFile& file, int number, std::string_view name,
+                                             fsm::Index index) {
+    std::optional<std::vector<Write>>& writes = section_of(file, number).writes;
+    if (!writes) {
+        IoResult<std::vector<Write>> all = read_writes(file, number);
+        RAFT_RETURN_IF_FAILED(all);
+        writes = std::move(*all);
+    }
+    const auto found =
+        std::ranges::equal_range(*writes, std::pair(index, hash_(name)), {}, &Write::key);
+    for (auto next = found.end(); next != found.begin();) {
+        const IoResult<std::vector<Record>> one = file.read_extents(number, {&(--next)->record, 1});
+        RAFT_RETURN_IF_FAILED(one);
+        if (one->front().name == name) {
+            std::optional<fsm::Event> event = event_of(one->front(), fsm::Bytes(""));
+            return event ? IoResult<fsm::Bytes>(std::move(event->value.bytes)) : damage_error();
+        }
+    }
+    return fsm::Bytes();
+}
+
+IoResult<fsm::Bytes> RecordIndex::written_bytes(ChangeFile& file, std::string_view name,
+                                                fsm::Index index) {
+    return file.keeping_views([&] {
+        IoResult<fsm::Bytes> bytes = fsm::Bytes();
+        int number = std::min(file.section_at({index, fsm::Cursor::whole_entry - 1}),
+                              file.section_count() - 1);
+        for (; number >= 0 && file.before_section(number + 1).place.index >= index; --number) {
+            bytes = written_in(file, number, name, index);
+            if (!bytes || *bytes) {
+                break;
+            }
+        }
+        return bytes;
+    });
 }
 
 bool RecordIndex::should_search_names(const ChangeFile& file) {
@@ -77,7 +138,8 @@ std::size_t RecordIndex::memory_bytes() const {
     std::size_t bytes = sections_.capacity() * sizeof(Section);
     for (const Section& section : sections_) {
         bytes += section.rows.capacity() * (sizeof(Row) + fsm::NameIndex::bytes_per_change) +
-                 section.names.capacity();
+                 section.names.capacity() +
+                 (section.writes ? section.writes->capacity() * sizeof(Write) : 0);
     }
     return bytes;
 }

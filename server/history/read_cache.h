@@ -7,10 +7,14 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "fsm/history/name_index.h"
+#include "fsm/values/name_hash.h"
 #include "server/history/change_file.h"
 #include "server/history/index_pages.h"
 
@@ -23,6 +27,9 @@ class RecordIndex {
     // Returns the matching events of a section, in order. The views are valid until the next read.
     IoResult<std::vector<Record>> read(ChangeFile& file, int number,
                                        const fsm::ChangeFilter& filter);
+    // Returns the bytes that this entry wrote to the name last, or null if the file has no such
+    // record. The views of earlier reads stay valid.
+    IoResult<fsm::Bytes> written_bytes(ChangeFile& file, std::string_view name, fsm::Index index);
     // Whether to search the file's own index. Until the file is sealed, each search scans all its
     // names, which is worthwhile only for the first few readers.
     bool should_search_names(const ChangeFile& file);
@@ -32,6 +39,13 @@ class RecordIndex {
     struct Row {
         Extent record;
         Extent name;  // in Section::names
+    };
+    struct Write {
+        fsm::Index index = 0;
+        std::size_t name_hash = 0;
+        Extent record = {};
+
+        auto key() const { return std::pair(index, name_hash); }
     };
     struct Section {
         std::string_view name_of(std::size_t row) const {
@@ -44,8 +58,15 @@ class RecordIndex {
         std::vector<Row> rows = {};  // the events
         std::string names = {};
         fsm::NameIndex index = {};
+        std::optional<std::vector<Write>> writes = {};  // by key(), and then in their order
     };
 
+    Section& section_of(const ChangeFile& file, int number);
+    IoResult<std::vector<Write>> read_writes(ChangeFile& file, int number) const;
+    IoResult<fsm::Bytes> written_in(ChangeFile& file, int number, std::string_view name,
+                                    fsm::Index index);
+
+    fsm::NameHash hash_;
     std::vector<Section> sections_;
     std::size_t name_searches_ = 0;
 };

@@ -1,6 +1,7 @@
 #include "server/history/record.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "fsm/access/tokens.h"
 #include "fsm/text.h"
@@ -23,6 +24,11 @@ constexpr unsigned comment_flag = 16;
 constexpr unsigned records_moves_flag = 32;
 constexpr unsigned marks_flag = 64;
 constexpr unsigned move_flag = 128;
+constexpr std::uint32_t omission_bit = std::uint32_t{1} << 31U;  // of the size
+
+std::uint32_t size_field_of(std::string_view prefix) {
+    return raft::get_little_endian<std::uint32_t>(prefix.data() + crc_bytes);
+}
 
 std::uint64_t marks_of(const fsm::Event& event) {
     const std::uint64_t prev_bits = event.prev_value ? event.prev_value->marks.bits() : 0;
@@ -61,15 +67,17 @@ void append_with_body(const Record& head, std::size_t body_bytes, const PutBody&
     const auto bytes = static_cast<std::size_t>(next - begin);
     RAFT_ASSERT(offset + bytes <= out.size());
     raft::put_little_endian(begin + crc_bytes,
-                            static_cast<std::uint32_t>(bytes - record_prefix_bytes));
+                            static_cast<std::uint32_t>(bytes - record_prefix_bytes) |
+                                (head.omits_ended_bytes ? omission_bit : 0));
     raft::put_little_endian(begin, raft::crc32c({begin + crc_bytes, bytes - crc_bytes}));
     out.resize(offset + bytes);
 }
 
-char* put_value(const fsm::Value& value, char* out) {
+char* put_value(const fsm::Value& value, bool omits_bytes, char* out) {
     out = put_varint(static_cast<std::uint64_t>(value.deadline_ns), out);
     out = put_varint(value.overwrites, put_varint(value.first_index, out));
-    return put_text(*value.bytes, put_text(value.lease.or_empty(), out));
+    out = put_text(value.lease.or_empty(), out);
+    return put_text(omits_bytes ? std::string_view() : *value.bytes, out);
 }
 
 fsm::Value take_value(VarintReader& reader, fsm::Index index) {
@@ -104,22 +112,28 @@ Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns) {
 }
 
 void append_record(const fsm::Event& event, std::string& out) {
+    append_record(record_of(event), event, out);
+}
+
+void append_record(const Record& head, const fsm::Event& event, std::string& out) {
     const std::size_t lease_bytes =
         event.value.lease.or_empty().size() +
         (event.prev_value ? event.prev_value->lease.or_empty().size() : 0);
-    const Record head = record_of(event);
+    const bool omits = head.omits_ended_bytes;
     const auto put_body = [&](char* next) {
         next = head.has_marks ? put_varint(marks_of(event), next) : next;
         if (head.has_move) {
             const fsm::Move move = event.attribution.move();
             next = put_text(move.to, put_text(move.from, next));
         }
-        next = put_value(event.value, put_varint(event.overdue_index, next));
-        next = event.prev_value ? put_value(*event.prev_value, next) : next;
+        next = put_varint(event.overdue_index, next);
+        next = put_value(event.value, omits && !event.prev_value, next);
+        next = event.prev_value ? put_value(*event.prev_value, omits, next) : next;
         return event.only_adds_ttl() ? put_varint(event.value.index, next) : next;
     };
     const std::size_t move_bytes = head.has_move ? event.attribution.detail_bytes() : 0;
-    append_with_body(head, event.value_bytes() + lease_bytes + move_bytes, put_body, out);
+    const std::size_t value_bytes = event.value_bytes() - (omits ? event.ended()->bytes.size() : 0);
+    append_with_body(head, value_bytes + lease_bytes + move_bytes, put_body, out);
 }
 
 void append_record(const Record& head, std::string_view body, std::string& out) {
@@ -128,7 +142,7 @@ void append_record(const Record& head, std::string_view body, std::string& out) 
 }
 
 std::uint64_t record_bytes(std::string_view prefix) {
-    return record_prefix_bytes + raft::get_little_endian<std::uint32_t>(prefix.data() + crc_bytes);
+    return record_prefix_bytes + (size_field_of(prefix) & ~omission_bit);
 }
 
 std::optional<Record> take_record(std::string_view& bytes) {
@@ -152,6 +166,7 @@ std::optional<Record> take_record(std::string_view& bytes) {
         .records_moves = (flags & records_moves_flag) != 0,
         .has_marks = (flags & marks_flag) != 0,
         .has_move = (flags & move_flag) != 0,
+        .omits_ended_bytes = (size_field_of(all) & omission_bit) != 0,
         .body = reader.rest(),
         .bytes = all};
     if (raft::get_little_endian<std::uint32_t>(all.data()) != raft::crc32c(all.substr(crc_bytes)) ||
@@ -159,12 +174,18 @@ std::optional<Record> take_record(std::string_view& bytes) {
         record.is_event() != (record.end.position > 0)) {
         return std::nullopt;
     }
+    if (record.omits_ended_bytes &&
+        (!record.is_event() || record.kind == Record::Kind::created || record.ended_index == 0 ||
+         record.ended_index >= record.end.index)) {
+        return std::nullopt;
+    }
     bytes.remove_prefix(all.size());
     return record;
 }
 
-std::optional<fsm::Event> event_of(const Record& record) {
-    if (record.by.size() > fsm::token_name_bytes_max || record.by.starts_with('\0') ||
+std::optional<fsm::Event> event_of(const Record& record, fsm::Bytes ended_bytes) {
+    if ((record.omits_ended_bytes && !ended_bytes) ||
+        record.by.size() > fsm::token_name_bytes_max || record.by.starts_with('\0') ||
         (!record.comment.empty() && !fsm::is_valid_comment(record.comment))) {
         return std::nullopt;
     }
@@ -194,6 +215,9 @@ std::optional<fsm::Event> event_of(const Record& record) {
                 return std::nullopt;
             }
         }
+    }
+    if (record.omits_ended_bytes) {
+        (event.prev_value ? *event.prev_value : event.value).bytes = std::move(ended_bytes);
     }
     return set_marks(marks, event) && reader.is_complete() && reader.rest().empty()
                ? std::optional(std::move(event))

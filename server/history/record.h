@@ -13,6 +13,10 @@
 // Flags say whether there is a comment, since cluster version 25, and whether there are marks and a
 // move. Another flag is set in all events since version 26. `marks` has those of both values.
 // An update that only adds a TTL ends with the index that the value keeps.
+//
+// Since version 26, the highest bit of `size` says that the bytes of the ended value are omitted.
+// Its *source* has them: the last record that wrote this name in the entry `ended_index`. Only the
+// files of an archive have such records.
 #pragma once
 
 #include <cstdint>
@@ -44,6 +48,7 @@ struct Record {
     bool records_moves = false;  // as in fsm::Event
     bool has_marks = false;
     bool has_move = false;
+    bool omits_ended_bytes = false;
     // These members are set only in records that were read.
     std::string_view body = {};   // for side effects, a serialized SideEffects
     std::string_view bytes = {};  // all of it
@@ -59,14 +64,17 @@ inline constexpr std::size_t record_prefix_bytes = 8;
 Record record_of(const fsm::Event& event);
 Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns);
 void append_record(const fsm::Event& event, std::string& out);
+// `head` is from record_of(event), but may omit the ended bytes.
+void append_record(const Record& head, const fsm::Event& event, std::string& out);
 void append_record(const Record& head, std::string_view body, std::string& out);
 
 // The size of the record that begins with these record_prefix_bytes.
 std::uint64_t record_bytes(std::string_view prefix);
 // Takes the first record off `bytes`, which may be anything. None if it is incomplete or damaged.
 std::optional<Record> take_record(std::string_view& bytes);
-// The record must have been read, and be an event. Returns nullopt if its body is malformed.
-std::optional<fsm::Event> event_of(const Record& record);
+// The record must have been read, and be an event. Returns nullopt if its body is malformed, or if
+// it omits the ended bytes and `ended_bytes` is null.
+std::optional<fsm::Event> event_of(const Record& record, fsm::Bytes ended_bytes = nullptr);
 
 fsm::TimedCursor decode_place(const server::v1::HistoryPlace& message);
 void encode_place(const fsm::TimedCursor& place, server::v1::HistoryPlace& message);

@@ -34,6 +34,7 @@ std::size_t check_history(raft::FileSystem& files, const std::string& directory,
     }
     // The next start writes the unfinished files again, from the log or from other nodes.
     std::vector<std::string> sealed = names ? *names : std::vector<std::string>();
+    // A node checks a digest when it reads it, and replaces a damaged one.
     std::erase_if(sealed, [](const std::string& name) { return !name.ends_with(".changes"); });
     for (const std::string& name : sealed) {
         if (const raft::IoResult<void> read = check_history_file(files, folder + name); !read) {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/history/change_file.h"
+#include "server/history/file_span.h"
 
 namespace cairn::sim {
 namespace {
@@ -16,6 +16,23 @@ std::vector<std::string> sealed_paths(raft::test::MemoryFileSystem& files,
     return sealed;
 }
 
+// The last entry that is unreadable without this file: its own, or one that has a source in it.
+raft::Index last_dependent_entry(raft::test::MemoryFileSystem& files, const std::string& path) {
+    const auto file = history::ChangeFile::open(files, path);
+    if (!file) {
+        return 0;
+    }
+    const raft::Index own = (*file)->last().place.index;
+    raft::Index last = own;
+    for (const std::string& each : sealed_paths(files, path.substr(0, path.rfind('/')))) {
+        const auto later = history::ChangeFile::open(files, each);
+        if (later && history::span_of(**later, 0).needs_sources_until(own)) {
+            last = std::max<raft::Index>(last, (*later)->footer().last_referrer().index());
+        }
+    }
+    return last;
+}
+
 }  // namespace
 
 raft::Index last_if_seemingly_pruned(raft::test::MemoryFileSystem& files, const std::string& path) {
@@ -25,8 +42,7 @@ raft::Index last_if_seemingly_pruned(raft::test::MemoryFileSystem& files, const 
         std::ranges::min(sealed_paths(files, directory)) != path) {
         return 0;
     }
-    const auto file = history::ChangeFile::open(files, path);
-    return file ? (*file)->last().place.index : 0;
+    return last_dependent_entry(files, path);
 }
 
 raft::IoResult<void> HistoryFiles::remove(const std::string& path) {
@@ -35,10 +51,10 @@ raft::IoResult<void> HistoryFiles::remove(const std::string& path) {
         const std::string directory = path.substr(0, path.rfind('/'));
         if (must_go(directory, path)) {
             // Only an injected fault makes it unreadable, and that excuses the loss anyway.
-            if (const auto file = history::ChangeFile::open(files_, path)) {
-                on_pruned_(directory, (*file)->last().place.index);
-            }
+            on_pruned_(directory, last_dependent_entry(files_, path));
         }
+    } else if (path.ends_with(".names")) {
+        trace_.sometimes("history digest deleted");
     }
     return files_.remove(path);
 }
@@ -52,8 +68,11 @@ bool HistoryFiles::must_go(const std::string& directory, const std::string& path
         return false;
     }
     std::uint64_t bytes = std::min(swarm_.history_file_bytes, swarm_.history_disk_bytes / 16 + 1);
-    for (const std::string& each : sealed) {
-        bytes += std::max<std::uint64_t>(files_.content(each).size(), block_bytes);
+    for (const std::string& each : files_.paths()) {
+        if (each.starts_with(directory) &&
+            (each.ends_with(".changes") || each.ends_with(".names"))) {
+            bytes += std::max<std::uint64_t>(files_.content(each).size(), block_bytes);
+        }
     }
     return bytes > swarm_.history_disk_bytes;
 }

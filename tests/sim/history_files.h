@@ -61,7 +61,7 @@ class HistoryFiles final : public raft::FileSystem {
 };
 
 // A node whose history is marked as short takes a missing oldest file for one that it has pruned,
-// and doesn't write it again. Returns the last entry of such a file, and 0 for any other.
+// and doesn't write it again. Returns the last entry that needs such a file, and 0 for any other.
 raft::Index last_if_seemingly_pruned(raft::test::MemoryFileSystem& files, const std::string& path);
 
 }  // namespace cairn::sim

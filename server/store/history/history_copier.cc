@@ -27,7 +27,10 @@ Procedure<Failure> send_history_part(raft::Transport& transport, raft::NodeId me
         if (!newest || after >= until) {
             return history::Progress::too_old;
         }
-        after = request.may_skip() ? std::max(after, newest->after.place) : after;
+        if (request.may_skip()) {
+            const fsm::Cursor complete = archive.oldest_complete().place;
+            after = std::max({after, newest->after.place, complete < until ? complete : after});
+        }
         return history::read_part(archive, after, until, copied_part_bytes,
                                   *note->mutable_history_part());
     };

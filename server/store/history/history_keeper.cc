@@ -212,7 +212,7 @@ std::int64_t HistoryKeeper::next_turn_ns() const {
     if (pending_.last.place != pending_.after.place) {
         return flushed_ns_ + history_flush_interval_ns;
     }
-    if (status_.index_bytes > idle_index_bytes_max || status_.retries_erasure) {
+    if (status_.index_bytes > idle_index_bytes_max || status_.has_work) {
         return flushed_ns_ + options_.idle_interval_ns;
     }
     return flushed_ns_ + std::max(options_.idle_interval_ns, options_.archive.recent_ns() / 100);
@@ -257,6 +257,7 @@ void HistoryKeeper::flush(bool is_after_hole) {
     flushed_ns_ = now_ns_;
     submitted_bytes_.push_back(std::exchange(pending_bytes_, 0));
     retention_.allowance = allowance_;
+    retention_.may_digest = state_.summary().version() >= fsm::digests_version;
     is_allowance_urgent_ = false;
     changed_ns_ = pending_.last.place == pending_.after.place && holes == 0 ? changed_ns_ : now_ns_;
     // The wall clock has no say, because one that is ahead would delete the history.

@@ -10,9 +10,9 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"
-#include "fsm/work_limit.h"
 #include "server/history/archive_reads.h"
 #include "tests/support/memory_file_system.h"
+#include "tests/unit/server/history/history_node.h"
 
 namespace cairn::history {
 namespace {
@@ -67,6 +67,24 @@ class IndexedPast {
         events_.insert(events_.end(), events->begin(), events->end());
     }
 
+    // Returns the number of digests.
+    std::ptrdiff_t write_digests() {
+        do {
+            archive.retain({.utc_ns = machine.utc_ns(), .may_digest = true});
+        } while (archive.status().has_work);
+        return std::ranges::count_if(files.paths(), is_digest);
+    }
+    static bool is_digest(const std::string& path) { return path.ends_with(".names"); }
+
+    void check_searches(int count) {
+        for (int search = 0; search < count; ++search) {
+            check_replay();
+            check_changes();
+            const fsm::NameBounds names = any_names();
+            check_values(names, any_event().at_index);
+        }
+    }
+
     void check_replay() {
         Replay part{.names = any_names(),
                     .events_max = 1 + below(600),
@@ -115,6 +133,10 @@ class IndexedPast {
             std::size_t work_left = 1 + below(1000);
             if (scan.step(machine.history(), work_left) == fsm::ScanProgress::needs_disk) {
                 REQUIRE(scan_changes(archive, scan) <= Progress::done);
+            }
+            if (scan.has_more && scan.changes.size() < scan.limit) {  // the page is full by size
+                scan.has_more = false;
+                scan.bytes = 0;
             }
         }
         REQUIRE(places_of(scan.changes) == expected);
@@ -200,16 +222,66 @@ TEST_CASE("history index: searches find what a plain scan finds") {
 TEST_CASE("history index: a search that stops at its limit of work goes on at the same place") {
     IndexedPast past(1, SIZE_MAX);
     past.write(3'000, true);
-    struct SmallLimits {
-        SmallLimits() { fsm::WorkLimit::shrink_all(1); }
-        ~SmallLimits() { fsm::WorkLimit::shrink_all(0); }
-    } const small_limits;
+    const server::history_test::SmallLimits small_limits;
     past.write(500, false);
     for (int search = 0; search < 30; ++search) {
         past.check_replay();
         const fsm::NameBounds names = past.any_names();
         past.check_values(names, past.any_event().at_index);
     }
+}
+
+TEST_CASE("history index: digests change no result, also when they are damaged") {
+    for (unsigned seed = 1; seed <= 3; ++seed) {
+        CAPTURE(seed);
+        IndexedPast past(seed, seed == 1 ? 0 : SIZE_MAX);
+        past.machine.limit_history({.events_max = 50});
+        // The usual limits need more names than a page of a digest has.
+        const server::history_test::SmallLimits limits(seed == 2 ? 4 : 0);
+        for (int file = 0; file < (seed == 2 ? 40 : 170); ++file) {
+            past.write(1 + past.below(30), true);
+        }
+        const std::ptrdiff_t count = past.write_digests();
+        REQUIRE(count >= 2);
+        past.check_searches(25);
+
+        Archive restarted(past.options);
+        restarted.open(past.archive.end());
+        CHECK(restarted.status().bytes == past.archive.status().bytes);
+        CHECK(restarted.digest_before(restarted.end().place).has_value());
+
+        const std::vector<std::string> paths = past.files.paths();
+        const std::string path = *std::ranges::find_if(paths, IndexedPast::is_digest);
+        past.files.damage(path, past.below(past.files.content(path).size()));
+        past.check_searches(10);
+        CHECK(past.archive.oldest_readable().place == Cursor{0});
+        CHECK(past.write_digests() == count);
+    }
+}
+
+TEST_CASE("history index: a search for a rare name skips the files of digests") {
+    IndexedPast past(1, SIZE_MAX);
+    past.machine.limit_history({.events_max = 5});
+    for (int file = 0; file < 32 + 5 * 64; ++file) {
+        past.write(1, true);
+    }
+    const auto count_visits = [&] {
+        const std::uint64_t before = past.archive.progress();
+        past.check_values({"rare", ""}, 3);
+        past.check_values(fsm::NameBounds::of_prefix("rare/"), 3);
+        fsm::ChangeScan scan{.ranges = {{"rare", ""}}, .place = past.archive.end().place};
+        while (!scan.is_done()) {
+            REQUIRE(scan_changes(past.archive, scan) <= Progress::done);
+        }
+        return past.archive.progress() - before;
+    };
+    const std::uint64_t without = count_visits();
+    REQUIRE(past.write_digests() == 5);
+    CHECK(count_visits() * 8 < without);
+
+    const Cursor erased = past.archive.span_before(past.archive.end().place).value().after.place;
+    past.archive.retain({.utc_ns = past.machine.utc_ns(), .erased_index = erased.index});
+    CHECK(std::ranges::none_of(past.files.paths(), IndexedPast::is_digest));
 }
 
 TEST_CASE("history index: repeated searches don't pay for the changes of other names") {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fsm/values/list.h"
+#include "fsm/work_limit.h"
 #include "server/history/archive_reads.h"
 #include "server/history/record.h"
 #include "server/store/history/history_keeper.h"
@@ -22,6 +23,15 @@ using fsm::Cursor;
 using fsm::ScanProgress;
 using history::Archive;
 using history::Progress;
+
+// While it lives, limits of work are tiny: nearly every ended value is omitted, and a digest has
+// only a few files.
+struct SmallLimits {
+    explicit SmallLimits(std::size_t factor = 1) { fsm::WorkLimit::shrink_all(factor); }
+    ~SmallLimits() { fsm::WorkLimit::shrink_all(0); }
+    SmallLimits(const SmallLimits&) = delete;
+    SmallLimits& operator=(const SmallLimits&) = delete;
+};
 
 inline constexpr std::int64_t offset_ns = 1'800'000'000 * fsm::test::second_ns;
 

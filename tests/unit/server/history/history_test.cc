@@ -423,10 +423,11 @@ void HistoryModel::check_redo() {
 }  // namespace
 
 TEST_CASE("history on disk: each answer is what was noted then, or too old after a loss") {
-    constexpr unsigned seeds = 9;
+    constexpr unsigned seeds = 11;
     std::map<std::string, int> seen;
     for (unsigned seed = 1; seed <= seeds; ++seed) {
         CAPTURE(seed);
+        const history_test::SmallLimits limits(seed > 9 ? 4 : 0);
         HistoryModel model(seed);
         for (int step = 0; step < 250; ++step) {
             model.write();
