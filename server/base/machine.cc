@@ -129,4 +129,18 @@ unsigned usable_cpus(const std::string& root) {
     return static_cast<unsigned>(std::max<std::uint64_t>(cpus, 1));
 }
 
+std::uint64_t unwritten_bytes(const std::string& root) {
+    std::ifstream file(root + "/proc/meminfo");
+    std::uint64_t bytes = 0;
+    int found_count = 0;
+    for (std::string line; std::getline(file, line);) {
+        if (line.starts_with("Dirty:") || line.starts_with("Writeback:")) {
+            std::uint64_t kibibytes = 0;
+            found_count += std::istringstream(line.substr(line.find(':') + 1)) >> kibibytes ? 1 : 0;
+            bytes += kibibytes << 10U;
+        }
+    }
+    return found_count == 2 ? bytes : UINT64_MAX;
+}
+
 }  // namespace cairn::server

@@ -15,4 +15,7 @@ std::uint64_t usable_memory_bytes(const std::string& root = "");
 // The CPUs of the process's affinity, or the quota of its cgroups, rounded up. At least 1.
 unsigned usable_cpus(const std::string& root = "");
 
+// What all programs have written and the kernel hasn't put on the disks yet. UINT64_MAX: unknown.
+std::uint64_t unwritten_bytes(const std::string& root = "");
+
 }  // namespace cairn::server

@@ -27,6 +27,7 @@ client_data_sources = files(
   'export/value_types.cc',
   'files/exclude_checks.cc',
   'files/export_folder.cc',
+  'files/file_batch.cc',
   'files/folder_reader.cc',
   'files/folder_writer.cc',
   'files/git_ignored.cc',

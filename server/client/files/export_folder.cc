@@ -17,6 +17,7 @@
 #include "server/base/printable.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/files/exclude_checks.h"
+#include "server/client/files/file_batch.h"
 #include "server/client/files/folder_writer.h"
 #include "server/client/files/git_ignored.h"
 #include "server/client/files/ignore_rules.h"
@@ -61,7 +62,7 @@ class FolderExport {
     bool is_in_history(const std::string& rest);
     void spare_ignored_files(const std::map<std::string, Found>& differing);
 
-    server::Expected<> write(const FileChange& change);
+    server::Expected<> write(const FileChange& change, FileBatch& batch);
     void write_all();
     void remove_emptied_folders() const;
     void verify();
@@ -78,10 +79,11 @@ class FolderExport {
     const FolderOptions& options_;
     StoredValues values_;
     Session& session_;
-    const FolderWriter folder_;
+    FolderWriter folder_;
     Faults faults_;
     std::string last_fault_;
     IgnoreRules rules_;
+    CreationChecks creations_;
     DiskSpace space_;
     std::set<std::string> linked_;  // the paths that links with a value lead through
     std::set<std::string> pruned_;
@@ -161,7 +163,7 @@ std::map<std::string, FolderExport::Found> FolderExport::compare() {
         if (found->kind == Found::Kind::link ? is_served_by_link(rest, *found) : found->is_equal) {
             ++untouched_.equal;
         } else {
-            differing.emplace(rest, *std::move(found));
+            differing.emplace_hint(differing.end(), rest, *std::move(found));
         }
     }
     return differing;
@@ -286,7 +288,7 @@ server::Expected<> FolderExport::plan_creation(const std::string& rest, const Fo
         }
     }
     RAFT_RETURN_IF_FAILED(found.kind == Found::Kind::nothing || path.size() >= PATH_MAX
-                              ? check_creation(path)
+                              ? creations_.check(path)
                               : pass_on_access(found.rest, true));
     return space_.take(path, bytes.size());
 }
@@ -367,7 +369,7 @@ void FolderExport::spare_ignored_files(const std::map<std::string, Found>& diffe
     kept_.merge(kept);
 }
 
-server::Expected<> FolderExport::write(const FileChange& change) {
+server::Expected<> FolderExport::write(const FileChange& change, FileBatch& batch) {
     const auto access = access_.find(change.rest);
     if (!change.after) {
         RAFT_RETURN_IF_FAILED(folder_.remove(change.rest));
@@ -375,17 +377,29 @@ server::Expected<> FolderExport::write(const FileChange& change) {
                                        : server::Expected<>();
     }
     if (overwritten_.contains(change.rest)) {
+        RAFT_RETURN_IF_FAILED(batch.commit());
         return folder_.overwrite(change.rest, *change.after);
     }
     if (folders_.contains(change.rest)) {
         std::vector<std::string> emptied = paths_below(folders_, change.rest);
         emptied.insert(emptied.begin(), change.rest);
+        RAFT_RETURN_IF_FAILED(batch.commit());
         for (; !emptied.empty(); emptied.pop_back()) {
             RAFT_RETURN_IF_FAILED(folder_.remove(emptied.back()));
         }
     }
-    return folder_.replace(change.rest, *change.after,
-                           access == access_.end() ? std::nullopt : std::optional(access->second));
+    const auto replace = [&] {
+        return folder_.replace(
+            change.rest, *change.after,
+            access == access_.end() ? std::nullopt : std::optional(access->second), batch);
+    };
+    server::Expected<> added = replace();
+    if (added || batch.size() == 0) {
+        return added;
+    }
+    // The batch may hold the space or the descriptors that this file needs.
+    RAFT_RETURN_IF_FAILED(batch.commit());
+    return replace();
 }
 
 // This comes last: a folder that is removed and created again would lose its permissions.
@@ -404,10 +418,16 @@ void FolderExport::write_all() {
     if (const server::Expected<> created = folder_.create_root(); !created) {
         throw Failure(created.error().text);
     }
-    for (const FileChange& change : changes_) {
-        if (const server::Expected<> written = write(change); !written) {
+    FileBatch batch(changes_.size() - pruned_.size());
+    for (std::size_t count = 0; count < changes_.size();) {
+        server::Expected<> written = write(changes_[count], batch);
+        count += written ? 1U : 0U;
+        if (written && (batch.is_full() || count == changes_.size())) {
+            written = batch.commit();
+        }
+        if (!written) {
             complain(written.error().text);
-            throw Failure(std::to_string(&change - changes_.data()) + " of " +
+            throw Failure(std::to_string(count - batch.size()) + " of " +
                           std::to_string(changes_.size()) + " files were changed");
         }
     }

@@ -14,7 +14,6 @@
 
 #include "server/base/atomic_file.h"
 #include "server/base/printable.h"
-#include "server/base/random_number.h"
 #include "server/client/files/folder_reader.h"
 #include "server/client/terminal/output.h"
 
@@ -110,9 +109,11 @@ server::Expected<FolderWriter::Found> FolderWriter::look(const std::string& rest
                  : S_ISDIR(found.status.st_mode) ? Found::Kind::folder
                  : S_ISLNK(found.status.st_mode) ? Found::Kind::link
                                                  : Found::Kind::special;
-    if (struct stat status{}; ::stat(path_of(rest).c_str(), &status) == 0 &&
-                              S_ISREG(status.st_mode) &&
-                              std::cmp_equal(status.st_size, bytes.size())) {
+    struct stat status = found.status;
+    const bool is_there = found.kind == Found::Kind::link
+                              ? ::stat(path_of(rest).c_str(), &status) == 0
+                              : found.rest == rest;
+    if (is_there && S_ISREG(status.st_mode) && std::cmp_equal(status.st_size, bytes.size())) {
         const server::Expected<std::string> old = read_file(path_of(rest), bytes.size());
         if (!old) {
             return old.error();
@@ -188,21 +189,30 @@ server::Expected<> FolderWriter::create_root() const {
 }
 
 server::Expected<> FolderWriter::replace(const std::string& rest, std::string_view bytes,
-                                         const std::optional<server::FileAccess>& access) const {
-    const Descriptor parent = open_parent(rest, true);
-    if (!parent.is_open()) {
-        return server::Error::unavailable(system_error(path_of(rest)));
+                                         const std::optional<server::FileAccess>& access,
+                                         FileBatch& batch) {
+    const std::string_view parent_path = std::string_view(rest).substr(0, rest.rfind('/') + 1);
+    std::shared_ptr<const Descriptor> parent = batched_folder_.lock();
+    if (!parent || parent_path != batched_path_) {
+        Descriptor opened = open_parent(rest, true);
+        if (!opened.is_open()) {
+            return server::Error::unavailable(system_error(path_of(rest)));
+        }
+        batched_folder_ = parent = std::make_shared<const Descriptor>(std::move(opened));
+        batched_path_ = parent_path;
     }
-    server::AtomicFile file(last_part_of(rest),
-                            ".cairn-" + server::hexadecimal(server::random_number()), parent.get());
+    server::AtomicFile& file =
+        batch.add(std::move(parent), last_part_of(rest), path_of(rest), bytes.size());
     // The directory isn't synced, because that is slow for thousands of files. After a crash, the
     // user can repeat the export.
-    const bool is_written = file.open(new_file_mode(uses_umask_ && !access)) &&
-                            (!access || access->apply_to(file.descriptor())) &&
-                            write_whole(file.descriptor(), bytes) &&
-                            (!access || access->apply_mode_to(file.descriptor())) && file.rename();
-    return is_written ? server::Expected<>()
-                      : server::Error::unavailable(system_error(path_of(rest)));
+    if (file.open(new_file_mode(uses_umask_ && !access)) &&
+        (!access || access->apply_to(file.descriptor())) && write_whole(file.descriptor(), bytes) &&
+        (!access || access->apply_mode_to(file.descriptor()))) {
+        return {};
+    }
+    server::Error error = server::Error::unavailable(system_error(path_of(rest)));
+    batch.discard_last();
+    return error;
 }
 
 server::Expected<> FolderWriter::overwrite(const std::string& rest, std::string_view bytes) const {

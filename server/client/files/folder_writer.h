@@ -5,6 +5,7 @@
 // the file.
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +18,7 @@
 #include "server/base/expected.h"
 #include "server/base/file_access.h"
 #include "server/base/parse_result.h"
+#include "server/client/files/file_batch.h"
 #include "server/client/files/ignore_rules.h"
 
 namespace cairn::client {
@@ -61,10 +63,10 @@ class FolderWriter {
 
     // These write, and the folder must exist. write_checks.h tells beforehand whether they can.
 
-    // A reader sees the old file or the new one, never a part. Without `access`, the file gets
-    // the mode of a new one. Missing folders are created.
+    // Takes effect with the batch's commit. A reader sees the old file or the new one, never a
+    // part. Without `access`, the file gets the mode of a new one. Missing folders are created.
     server::Expected<> replace(const std::string& rest, std::string_view bytes,
-                               const std::optional<server::FileAccess>& access) const;
+                               const std::optional<server::FileAccess>& access, FileBatch& batch);
     // Writes into the existing file.
     server::Expected<> overwrite(const std::string& rest, std::string_view bytes) const;
     server::Expected<> create_folder(const std::string& rest,
@@ -81,6 +83,9 @@ class FolderWriter {
 
     std::string directory_;
     bool uses_umask_;
+    // The folder of the last replaced file, as long as a batch keeps it open.
+    std::string batched_path_;
+    std::weak_ptr<const Descriptor> batched_folder_;
 };
 
 }  // namespace cairn::client

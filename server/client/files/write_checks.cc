@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <climits>
 #include <filesystem>
+#include <string_view>
 #include <utility>
 
 #include <fcntl.h>
@@ -30,6 +31,10 @@ server::Error error_at(const std::string& path, int number) {
 std::string folder_above(const std::string& path) {
     const fs::path parent = fs::path(path).parent_path();
     return parent.empty() ? "." : parent.native();
+}
+
+bool are_in_one_folder(std::string_view one, std::string_view other) {
+    return one.substr(0, one.rfind('/') + 1) == other.substr(0, other.rfind('/') + 1);
 }
 
 // The nearest entry above `path` that exists, or that can't be examined.
@@ -85,6 +90,14 @@ server::Expected<> check_creation(const std::string& path) {
     return {};
 }
 
+server::Expected<> CreationChecks::check(const std::string& path) {
+    if (path.size() > passed_path_.size() || !are_in_one_folder(path, passed_path_)) {
+        RAFT_RETURN_IF_FAILED(check_creation(path));
+        passed_path_ = path;
+    }
+    return {};
+}
+
 server::Expected<> check_removal(const std::string& path) {
     const std::string folder = folder_above(path);
     RAFT_RETURN_IF_FAILED(check_writable(folder));
@@ -123,11 +136,16 @@ bool can_overwrite(const std::string& path) {
 }
 
 DiskSpace::Free& DiskSpace::free_at(const std::string& path) {
+    if (last_free_ != nullptr && are_in_one_folder(path, last_path_)) {
+        return *last_free_;
+    }
     const std::string folder = existing_above(path);
     struct stat status{};
     const auto [entry, is_new] =
         by_device_.try_emplace(::stat(folder.c_str(), &status) == 0 ? status.st_dev : 0);
     Free& room = entry->second;
+    last_path_ = path;
+    last_free_ = &room;
     struct statvfs system{};
     if (!is_new || ::statvfs(folder.c_str(), &system) != 0) {
         return room;

@@ -18,6 +18,15 @@ namespace cairn::client {
 // Whether `path` can be created, with the folders that it lacks. It may exist now.
 server::Expected<> check_creation(const std::string& path);
 
+// check_creation() for a series of paths, many of which share their folder.
+class CreationChecks {
+ public:
+    server::Expected<> check(const std::string& path);
+
+ private:
+    std::string passed_path_;  // what holds for it also holds for shorter names beside it
+};
+
 // Whether the existing `path` can be deleted, or replaced by a rename.
 server::Expected<> check_removal(const std::string& path);
 
@@ -44,6 +53,8 @@ class DiskSpace {
     Free& free_at(const std::string& path);
 
     std::map<dev_t, Free> by_device_;
+    std::string last_path_;
+    Free* last_free_ = nullptr;  // that of `last_path_`
 };
 
 }  // namespace cairn::client

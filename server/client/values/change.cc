@@ -1,5 +1,7 @@
 #include "server/client/values/change.h"
 
+#include <utility>
+
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
@@ -37,9 +39,15 @@ std::string change_text(const Session& session, const std::string& prefix,
 
 void print_changes(const Session& session, const std::string& prefix, const std::string& folder,
                    std::span<const FileChange> changes) {
+    constexpr std::size_t buffered_bytes_max = 65536;
+    std::string text;
     for (const FileChange& change : changes) {
-        print_or_throw(change_text(session, prefix, folder, change));
+        text += change_text(session, prefix, folder, change);
+        if (text.size() >= buffered_bytes_max) {
+            print_or_throw(std::exchange(text, {}));
+        }
     }
+    print_or_throw(text);
 }
 
 std::string change_heading(const Json& change) {

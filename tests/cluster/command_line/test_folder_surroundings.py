@@ -5,6 +5,7 @@ import subprocess
 import unittest
 
 import cluster as harness
+import plans
 from disks import SmallDisk
 from greedy import skip_with_sanitizer
 from program import preloading
@@ -87,3 +88,29 @@ def test_a_dry_run_notices_a_full_disk(cluster: harness.Cluster, name: str, dire
         assert result.returncode == 1 and "No space left" in result.stderr, result
     finally:
         disk.unmount()
+
+
+def test_replacing_files_on_a_nearly_full_disk(cluster: harness.Cluster, name: str, directory: str) -> None:
+    try:
+        disk = SmallDisk(f"{directory}/disk", "tmpfs", 1)
+    except PermissionError as error:
+        raise unittest.SkipTest(f"no tmpfs can be mounted here ({error})") from None
+    try:
+        for letter in "ab":
+            plans.write(cluster.nodes[0].client(), plans.numbered(f"{name}/", 8, letter * 100_000))
+            result = cairn(cluster, "export", name, "--dir", f"{disk.path}/out")
+            assert result.returncode == 0, result
+        assert [path.read_text() for path in pathlib.Path(disk.path, "out").iterdir()] == ["b" * 100_000] * 8
+    finally:
+        disk.unmount()
+
+
+def test_many_files_with_few_descriptors(cluster: harness.Cluster, name: str, directory: str) -> None:
+    for limit, folder_count in ((24, 1200), (1024, 7)):
+        files = {f"{number % folder_count}/{number}": str(number) for number in range(1200)}
+        plans.write(cluster.nodes[0].client(), {f"{name}/{limit}/{path}": text for path, text in files.items()})
+        out = pathlib.Path(directory, str(limit))
+        subprocess.run(["prlimit", f"--nofile={limit}", harness.binary, "export", f"{name}/{limit}", "--dir", out],
+                       env=harness.clean_environment(CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}"),
+                       stdout=subprocess.DEVNULL, check=True, timeout=60 * harness.slowness)
+        assert {str(path.relative_to(out)): path.read_text() for path in out.glob("*/*")} == files

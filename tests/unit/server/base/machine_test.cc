@@ -55,6 +55,14 @@ std::string v1_mounts(const std::string& top) {
            top + " /sys/fs/cgroup/memory rw master:9 - cgroup cgroup rw,memory";
 }
 
+TEST_CASE("machine: the unwritten bytes are the dirty pages and those being written") {
+    const Machine machine("", "");
+    CHECK(unwritten_bytes(machine.root) == UINT64_MAX);
+    machine.write("proc/meminfo",
+                  "Cached: 9 kB\nDirty:   3 kB\nWriteback: 2 kB\nWritebackTmp: 7 kB");
+    CHECK(unwritten_bytes(machine.root) == 5 * 1024);
+}
+
 }  // namespace
 
 TEST_CASE("machine: the smallest limit of a cgroup v2 and its parents counts") {
