@@ -41,10 +41,17 @@ bool is_unprintable(char32_t code_point) {
            within(0x200e, 0x200f) || code_point == 0x061c || code_point == 0xfeff;
 }
 
+std::size_t plain_ascii_prefix(std::string_view text) {
+    std::size_t size = 0;
+    while (size < text.size() && text[size] >= ' ' && text[size] <= '~') {
+        ++size;
+    }
+    return size;
+}
+
 std::string printable(std::string_view text) {
-    std::string out;
-    out.reserve(text.size());
-    append_escaped(text, false, out);
+    std::string out(text.substr(0, plain_ascii_prefix(text)));
+    append_escaped(text.substr(out.size()), false, out);
     return out;
 }
 

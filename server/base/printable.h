@@ -20,6 +20,9 @@ using fsm::DecodedCharacter;
 // Whether the character is a control, separates lines or changes the direction of text.
 bool is_unprintable(char32_t code_point);
 
+// How many bytes at the front are printable ASCII, which most text is.
+std::size_t plain_ascii_prefix(std::string_view text);
+
 // With unprintable characters as \n, \r, \t, \x1b or \u2028, and bytes that are not UTF-8 as \xff.
 std::string printable(std::string_view text);
 

@@ -16,11 +16,9 @@ namespace {
 using server::HttpQuestion;
 using server::name_target;
 
-// These limits keep a page of a list small enough for memory, even with large values.
-constexpr std::uint64_t page_values_max = 100;
-constexpr std::uint64_t page_names_max = 1000;
-
-void add_limit(std::uint64_t limit, std::uint64_t page_max, std::string& target) {
+// A node also ends a page at about 2 MiB.
+void add_limit(std::uint64_t limit, std::string& target) {
+    constexpr std::uint64_t page_max = 1000;
     add_parameter("limit", std::to_string(limit == 0 ? page_max : std::min(limit, page_max)),
                   target);
 }
@@ -203,9 +201,7 @@ bool ValuePage::read(Json json) {
 HttpQuestion ListValues::http() const {
     std::string target = "/v1/values";
     add_if_given("prefix", prefix, target);
-    // A node ends these pages at about 2 MiB.
-    const bool is_bounded = keys_only || !at.empty() || with_details || !only.empty();
-    add_limit(limit, is_bounded ? page_names_max : page_values_max, target);
+    add_limit(limit, target);
     add_if_given("keys_only", keys_only ? "true" : "", target);
     add_if_given("details", with_details ? "true" : "", target);
     add_if_given("delimiter", by_folder ? "/" : "", target);
@@ -264,7 +260,7 @@ HttpQuestion ListChanges::http() const {
     add_if_given("since", held_moment(since, age), target);
     add_if_given("until", held_moment(until, age), target);
     add_if_given("by", by, target);
-    add_limit(limit, page_names_max, target);
+    add_limit(limit, target);
     add_if_given("keys_only", keys_only ? "true" : "", target);
     consistency.add_to(target);
     add_if_given("after", after, target);

@@ -42,6 +42,8 @@ std::string terminal_value(std::string_view bytes, bool& is_escaped) {
 std::string json_line(std::string_view json) {
     std::string line;
     line.reserve(json.size() + 1);
+    line += json.substr(0, server::plain_ascii_prefix(json));
+    json.remove_prefix(line.size());
     while (!json.empty()) {
         const server::DecodedCharacter character = server::decode_utf8(json);
         if (!character.valid) {
@@ -55,7 +57,8 @@ std::string json_line(std::string_view json) {
         }
         json.remove_prefix(character.size_bytes);
     }
-    return line + "\n";
+    line += '\n';
+    return line;
 }
 
 std::string json_lines(const Json& list) {
@@ -68,7 +71,8 @@ std::string json_lines(const Json& list) {
 
 std::string shown(const Json& object, const char* key) {
     const Json& member = member_of(object, key);
-    return member.is_number_unsigned() ? member.dump() : server::printable(name_of(object, key));
+    return member.is_number_unsigned() ? std::to_string(member.get<std::uint64_t>())
+                                       : server::printable(name_of(object, key));
 }
 
 std::string or_dash(const std::string& text) {

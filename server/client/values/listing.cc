@@ -98,7 +98,8 @@ StoredFolder read_stored_folder(const ListValues& request, Session& session) {
             }
             if (std::string rest = name.substr(request.prefix.size());
                 !is_folder_marker(rest, stored.bytes)) {
-                folder.values[std::move(rest)] = std::move(stored);
+                folder.values.insert_or_assign(folder.values.end(), std::move(rest),
+                                               std::move(stored));
             } else {
                 folder.has_markers = true;
             }
