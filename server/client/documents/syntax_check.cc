@@ -78,7 +78,9 @@ std::optional<std::string> find_syntax_error(std::string_view name, std::string_
                "programs would use their default";
     }
     const std::optional<Syntax> named = syntax_of_extension(extension_of(name));
-    if (!named && !(may_break_json(name, bytes) && is_json_container(previous))) {
+    // Most values have no bracket, and finding that out costs much less than a failed parse.
+    if (!named && !(previous.find_first_of("{[") != std::string_view::npos &&
+                    may_break_json(name, bytes) && is_json_container(previous))) {
         return std::nullopt;
     }
     const std::optional<DocumentError> error = certain_error(named.value_or(Syntax::json), bytes);

@@ -15,10 +15,12 @@ namespace {
 using ExportKeys = std::initializer_list<std::string_view>;
 
 std::size_t count_keys(const DocumentNode& table, ExportKeys keys) {
-    return static_cast<std::size_t>(std::ranges::count_if(table.members, [keys](
-                                                                             const auto& member) {
-        return std::ranges::any_of(keys, [&](auto key) { return boost::iequals(member.key, key); });
-    }));
+    return static_cast<std::size_t>(
+        std::ranges::count_if(table.members, [keys](const auto& member) {
+            return std::ranges::any_of(keys, [&](auto key) {
+                return member.key.size() == key.size() && boost::iequals(member.key, key);
+            });
+        }));
 }
 
 // One line of Cairn's export or one entry of Consul's, even with a misspelled or missing member.
@@ -30,15 +32,16 @@ bool resembles_exported_value(const DocumentNode& table) {
     const std::size_t others = table.members.size() - names - values - notes -
                                count_keys(table, {"version", "time", "by", "comment", "type",
                                                   "cursor", "prev_value", "flags", "lock"});
-    const bool has_typo = std::ranges::any_of(table.members, [](const auto& member) {
+    const auto is_typo = [](const auto& member) {
         return member.node->kind == DocumentNode::Kind::string &&
                !server::nearest_word(member.key.substr(0, 20), {"value"}).empty();
-    });
+    };
     if (names == 0) {
         return values > 0 && others <= 1;
     }
     return values > 0 || table.members.size() == 1 || (notes > 0 && others == 0) ||
-           ((has_typo || count_keys(table, {"index"}) > 0) && others <= 1);
+           (others <= 1 &&
+            (std::ranges::any_of(table.members, is_typo) || count_keys(table, {"index"}) > 0));
 }
 
 // A response of etcd, or a list or an error of some HTTP API.
