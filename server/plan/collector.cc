@@ -7,6 +7,7 @@
 
 #include "fsm/text.h"
 #include "fsm/transaction.h"
+#include "server/service/value_calls.h"
 
 namespace cairn::plan {
 namespace {
@@ -103,7 +104,7 @@ bool Collector::add(Item item) {
         return true;
     }
     if (!item.is_left_alone() && item.reason != Item::Reason::conflict) {
-        depended_names.insert(item.name);
+        depended_names.insert(depended_names.end(), item.name);
         if (!item.source.empty()) {
             depended_names.insert(item.source);
         }

@@ -199,7 +199,10 @@ UndoPlanner::Step UndoPlanner::read_connected(Names names) {
 
 // Changes come newest first, and a name can have several in one entry.
 void UndoPlanner::add_undone(Change& change) {
-    const auto [entry, is_newest] = targets_.try_emplace(std::move(change.name));
+    // Writes in the order of their names are common, and then each name comes before all others.
+    const std::size_t known_count = targets_.size();
+    const auto entry = targets_.try_emplace(targets_.begin(), std::move(change.name));
+    const bool is_newest = targets_.size() != known_count;
     Target& target = entry->second;
     target.first_index = change.index;
     if (is_newest) {

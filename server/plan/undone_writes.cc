@@ -117,7 +117,7 @@ Procedure<Result<UndoneWrites::NextNames>> UndoneWrites::next_names(std::string 
     FirstNames first(after, count);
     for (const IndexRange& span : spans_) {
         ChangesQuery query{"", span.first - 1, 0, true};
-        for (Index length = span.last - query.since; query.since < span.last;) {
+        for (Index length = query.limit; query.since < span.last;) {
             length = std::min(length, span.last - query.since);
             query.until = query.since + length;
             query.bounds = first.bounds();
