@@ -264,20 +264,24 @@ export class BaseClient {
     check("list()", "the prefix", prefix, a_name);
     const { search, ...options } = checkedOptions("list()", given, list_rules);
     if (search !== undefined && options.at !== undefined) throw new ArgumentError("list(): use only one of search and at");
-    for await (const value of this.pages({ prefix, search, limit: page_max }, options)) yield valueOf(value);
+    for await (const page of this.pages({ prefix, search, limit: page_max }, options)) {
+      for (const value of page) yield valueOf(value);
+    }
   }
 
   /** The same without the values. */
   async *names(prefix = "", given: GetOptions = {}): AsyncGenerator<string> {
     check("names()", "the prefix", prefix, a_name);
     const options = checkedOptions("names()", given, get_rules);
-    for await (const { name } of this.pages({ prefix, limit: page_max, keys_only: "true" }, options)) yield name;
+    for await (const page of this.pages({ prefix, limit: page_max, keys_only: "true" }, options)) {
+      for (const { name } of page) yield name;
+    }
   }
 
   private async *pages(
     query: Record<string, string | number | undefined>,
     { consistency, at, ...options }: GetOptions,
-  ): AsyncGenerator<Wire> {
+  ): AsyncGenerator<Wire[]> {
     let after: string | undefined;
     let index: number | undefined;
     do {
@@ -287,7 +291,7 @@ export class BaseClient {
         next?: string;
         index?: number;
       };
-      yield* page.values;
+      yield page.values;
       after = page.next;
       index ??= page.index;
     } while (after !== undefined);

@@ -91,7 +91,7 @@ function withBase64(_key: string, value: unknown): unknown {
 
 /** JSON from a node, with "name" in place of "name_base64", and likewise for the other members that hold names. */
 export function parseJson(text: string): unknown {
-  return JSON.parse(text, base64_member.test(text) ? withNames : undefined);
+  return JSON.parse(text, text.includes("_base64") && base64_member.test(text) ? withNames : undefined);
 }
 
 /** The other direction. */

@@ -4,6 +4,7 @@ import { ArgumentError } from "./arguments.js";
 import { Attempt, pause } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
 import { spreadPause, type CallOptions, type Nodes } from "./nodes.js";
+import type { Texts } from "./socket.js";
 import { textsFrom, type StreamRequest } from "./transport.js";
 import { isTlsFault, unreachable } from "./unreachable.js";
 
@@ -22,8 +23,8 @@ export interface StreamOptions extends CallOptions {
 export interface OpenStream {
   base: string;
   attempt: Attempt;
-  first: string;
-  rest: AsyncGenerator<string>;
+  first: string[];
+  rest: Texts;
 }
 
 interface FailedAttempt {

@@ -6,6 +6,9 @@ import { toJson } from "./names.js";
 /** Waits for something from the node, and ends the attempt if that takes too long. */
 export type WithTimeout = <T>(work: Promise<T>) => Promise<T>;
 
+/** Messages in batches of at least one, because each step of an async generator costs more than parsing a message. */
+export type Texts = AsyncGenerator<string[]>;
+
 // A node's limit for the subscriptions of one WebSocket.
 const subscriptions_max = 1000;
 // Limit for a stream's unread messages. The initial values may exceed it, because they can't be resumed in the middle.
@@ -45,7 +48,7 @@ export class SharedSocket {
   }
 
   /** The messages of one subscription, until the node or `attempt` ends it. Throws if the node refuses it. */
-  subscribe(subscribe: object, attempt: Attempt, inTime: WithTimeout): AsyncGenerator<string> {
+  subscribe(subscribe: object, attempt: Attempt, inTime: WithTimeout): Texts {
     const id = (this.last_id += 1);
     const channel: Channel = { waiting: [], wake: () => {} };
     this.channels.set(id, channel);
@@ -60,10 +63,10 @@ export class SharedSocket {
     return this.textsOf(id, channel, inTime);
   }
 
-  private async *textsOf(id: number, channel: Channel, inTime: WithTimeout): AsyncGenerator<string> {
+  private async *textsOf(id: number, channel: Channel, inTime: WithTimeout): Texts {
     while (this.channels.has(id) || channel.waiting.length > 0) {
       if (channel.waiting.length === 0) await inTime(new Promise<void>((done) => (channel.wake = done)));
-      yield* channel.waiting.splice(0);
+      if (channel.waiting.length > 0) yield channel.waiting.splice(0);
     }
     const { problem } = channel;
     // After a 401, the caller's plain request can try another token.

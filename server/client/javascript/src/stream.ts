@@ -3,6 +3,7 @@ import { parseJson } from "./names.js";
 import { attemptTime, type Nodes } from "./nodes.js";
 import { endedByNode, openStream, type OpenStream, type StreamOptions } from "./opening.js";
 import type { StreamKind, StreamMessage } from "./requests.js";
+import type { Texts } from "./socket.js";
 import { heartbeat_ms } from "./transport.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry } from "./values.js";
 
@@ -19,7 +20,7 @@ function silenceLimit(fruitless: number): number {
 // The cursor until all current values have arrived.
 const before_everything = "0";
 
-async function* textsOf({ first, rest }: OpenStream): AsyncGenerator<string> {
+async function* textsOf({ first, rest }: OpenStream): Texts {
   yield first;
   yield* rest;
 }
@@ -76,16 +77,18 @@ export async function* follow(
     try {
       void onConnection?.(null);
       let is_first = true;
-      for await (const text of textsOf(stream)) {
-        const message = parseJson(text) as StreamMessage;
-        const has_place = message.cursor !== before_everything;
-        if (has_place && !is_first && message.type !== "subscribed") fruitless = 0;
-        is_first = false;
-        // A first `progress` that only names the cluster must not move a new stream to the beginning of the history.
-        if (has_place || message.type !== "progress") cursor = message.cursor;
-        cluster = message.cluster ?? cluster;
-        if (cluster !== "0") message.cluster = cluster;
-        yield* reloads ? [message] : transaction.take(message, text.length);
+      for await (const batch of textsOf(stream)) {
+        for (const text of batch) {
+          const message = parseJson(text) as StreamMessage;
+          const has_place = message.cursor !== before_everything;
+          if (has_place && !is_first && message.type !== "subscribed") fruitless = 0;
+          is_first = false;
+          // A first `progress` that only names the cluster must not move a new stream to the beginning of the history.
+          if (has_place || message.type !== "progress") cursor = message.cursor;
+          cluster = message.cluster ?? cluster;
+          if (cluster !== "0") message.cluster = cluster;
+          for (const ready of reloads ? [message] : transaction.take(message, text.length)) yield ready;
+        }
       }
     } catch (error) {
       failure = error;

@@ -3,7 +3,7 @@ import { Attempt, withToken } from "./attempt.js";
 import { errorOf } from "./error.js";
 import type { Nodes } from "./nodes.js";
 import { inStore, streamPath, withQuery, type StreamKind } from "./requests.js";
-import { isResumable, waiting_max, type WithTimeout } from "./socket.js";
+import { isResumable, waiting_max, type Texts, type WithTimeout } from "./socket.js";
 import { socketsTo, type SocketPool } from "./socket_pool.js";
 import { Turns, turnsAt } from "./turns.js";
 import { limitedSource } from "./token_function.js";
@@ -26,20 +26,19 @@ export const heartbeat_ms = 1000;
 // The shortest that nodes accept. A turn ends with a message, so that even a quiet stream's cursor advances.
 const turn_heartbeat_ms = 250;
 
-async function* linesOf(response: Response, inTime: WithTimeout): AsyncGenerator<string> {
+async function* linesOf(response: Response, inTime: WithTimeout): Texts {
   if (!response.ok || !response.body) throw await inTime(errorOf(response));
   const reader = response.body.getReader();
   const decoder = new TextDecoder();
-  let line = "";
+  let begun = "";
   while (true) {
     const { done, value } = await inTime(reader.read());
     if (done) return;
-    const [end = "", ...next] = decoder.decode(value, { stream: true }).split("\n");
-    line += end;
-    for (const begun of next) {
-      if (line) yield line;
-      line = begun;
-    }
+    const parts = decoder.decode(value, { stream: true }).split("\n");
+    parts[0] = begun + (parts[0] ?? "");
+    begun = parts.pop() ?? "";
+    const lines = parts.filter((line) => line !== "");
+    if (lines.length > 0) yield lines;
   }
 }
 
@@ -53,13 +52,13 @@ export function prefersSockets(): boolean {
 }
 
 /** Reads `texts` without waiting for the caller, so that a slow loop doesn't hold a connection. `texts` limits the buffer. */
-async function* readAhead(texts: AsyncGenerator<string>): AsyncGenerator<string> {
-  const waiting: string[] = [];
+async function* readAhead(texts: Texts): Texts {
+  const waiting: string[][] = [];
   let wake = () => {};
   let has_ended = false;
   const reading = (async () => {
-    for await (const text of texts) {
-      waiting.push(text);
+    for await (const batch of texts) {
+      waiting.push(batch);
       wake();
     }
   })();
@@ -87,7 +86,7 @@ class NodeStream {
     private readonly attempt: Attempt,
   ) {}
 
-  async *texts(): AsyncGenerator<string> {
+  async *texts(): Texts {
     if (!this.nodes.options.openSocket && !prefersSockets()) return yield* this.overRequest(this.attempt, heartbeat_ms);
     const sockets = socketsTo(this.base, this.nodes);
     while (!this.has_ended) {
@@ -97,21 +96,21 @@ class NodeStream {
     }
   }
 
-  private async *overSocket(sockets: SocketPool): AsyncGenerator<string> {
+  private async *overSocket(sockets: SocketPool): Texts {
     const { attempt } = this;
     let has_message = false;
     const inTime: WithTimeout = (work) => attempt.unlessSilent(this.timeout(has_message), work);
     const subscribe = { ...this.request.stream(), ...this.connectionParameters(heartbeat_ms) };
-    for await (const text of sockets.get(await this.token())?.subscribe(subscribe, attempt, inTime) ?? []) {
+    for await (const batch of sockets.get(await this.token())?.subscribe(subscribe, attempt, inTime) ?? []) {
       has_message = true;
-      yield text;
+      yield batch;
     }
     if (has_message) this.has_ended = true;
     else if (attempt.was_silent || !attempt.signal.aborted) sockets.is_failing = true;
   }
 
   /** Waits for a connection, and reads until others need it or WebSockets work again. */
-  private async *oneTurn(sockets: SocketPool): AsyncGenerator<string> {
+  private async *oneTurn(sockets: SocketPool): Texts {
     const turns = prefersSockets() ? turnsAt(this.base) : new Turns();
     const is_new = this.request.stream().cursor === undefined;
     const turn = new Attempt(this.attempt.signal);
@@ -120,13 +119,13 @@ class NodeStream {
     try {
       await turns.take(turn, is_new);
       if (!sockets.is_failing) return;
-      for await (const text of this.overRequest(turn, turn_heartbeat_ms)) {
+      for await (const batch of this.overRequest(turn, turn_heartbeat_ms)) {
         opened_at ??= performance.now();
-        count += 1;
+        count += batch.length;
         sockets.probe(this.last_token);
-        yield text;
+        yield batch;
         const is_over = !sockets.is_failing || count >= waiting_max || turns.isOver(performance.now() - opened_at, is_new);
-        if (is_over && isResumable(text)) return;
+        if (is_over && isResumable(batch[batch.length - 1] ?? "")) return;
       }
       this.has_ended = true;
     } finally {
@@ -135,7 +134,7 @@ class NodeStream {
     }
   }
 
-  private async *overRequest(attempt: Attempt, interval_ms: number): AsyncGenerator<string> {
+  private async *overRequest(attempt: Attempt, interval_ms: number): Texts {
     let has_message = false;
     const inTime: WithTimeout = (work) => attempt.unlessSilent(this.timeout(has_message), work);
     const { kind, name, prefix, cursor } = this.request.stream();
@@ -146,9 +145,9 @@ class NodeStream {
       (refused) => this.token(refused),
       (token) => inTime(this.nodes.fetch(url, init, token)),
     );
-    for await (const text of linesOf(response, inTime)) {
+    for await (const batch of linesOf(response, inTime)) {
       has_message = true;
-      yield text;
+      yield batch;
     }
   }
 
@@ -171,6 +170,6 @@ class NodeStream {
 }
 
 /** The messages of the node at `base`, until it ends the stream. The caller ends `attempt`, which ends the stream. */
-export function textsFrom(base: string, request: StreamRequest, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
+export function textsFrom(base: string, request: StreamRequest, nodes: Nodes, attempt: Attempt): Texts {
   return new NodeStream(base, request, nodes, attempt).texts();
 }

@@ -163,29 +163,13 @@ class _Watchdog:
             self._response.close()
 
 
-class _Lines:
-    """aiohttp's readline() is slower, and refuses long lines."""
-
+class _Body:
     def __init__(self, response: aiohttp.ClientResponse) -> None:
         self._content, self._watchdog, self._loop = response.content, _Watchdog(response), asyncio.get_running_loop()
-        self._lines: deque[bytes] = deque()
-        self._partial: list[bytes] = []
         self._silent_since: float | None = None  # it outlasts a cancelled read
         self.backlog_age = stopwatch()
 
-    async def read_line(self, exchange: Exchange) -> bytes:
-        while not self._lines:
-            if not (data := await self._read(exchange)):
-                return b""
-            *whole, rest = data.split(b"\n")
-            if whole and self._partial:
-                whole[0], self._partial = b"".join([*self._partial, whole[0]]), []
-            if rest:
-                self._partial.append(rest)
-            self._lines.extend(whole)
-        return self._lines.popleft()
-
-    async def _read(self, exchange: Exchange) -> bytes:
+    async def read(self, exchange: Exchange) -> bytes:
         if self._loop.is_closed():
             raise NetworkFailure("the connection has ended with its event loop")
         try:
@@ -305,7 +289,7 @@ class AiohttpIo:
         self._late: tuple[aiohttp.ClientSession, list[Exchange]] | None = None  # for releases after close(), with its users
         self._pools: dict[Pool, Slots] = {}
         self._tasks: dict[asyncio.Task[Any], bool] = {}  # with whether each must finish
-        self._streams: weakref.WeakSet[_Lines] = weakref.WeakSet()
+        self._streams: weakref.WeakSet[_Body] = weakref.WeakSet()
 
     async def close(self, settle: Callable[[object], Work[None]]) -> None:
         """settle(caller) waits for the program's tasks that still have to clean up."""
@@ -386,7 +370,7 @@ class AiohttpIo:
         self._accepting.add(url)
         return Reply(response.status, response.headers.get("Content-Type", ""), data)
 
-    async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> _Lines:
+    async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> _Body:
         if self._is_closed:
             raise NetworkFailure("the client is closed")
         address, options = yarl.URL(url.geturl() + target, encoded=True), self._options(url, exchange)
@@ -394,7 +378,7 @@ class AiohttpIo:
             async with _within(exchange.deadline):
                 response = await (await self._open_session()).get(address, headers=headers, **options)
                 if response.status == 200:
-                    self._streams.add(lines := _Lines(response))
+                    self._streams.add(lines := _Body(response))
                     return lines
                 async with response:
                     raise error_of(response.status, await response.read())

@@ -11,8 +11,10 @@ from ._connection import TimedSocket, Tls, limited_by, new_pool, open_stream, pa
 from ._errors import error_of
 from ._io import Cancelled, Exchange, Pool, Reply, Result, Work, run
 
+_READ_BYTES = 65536
 
-class _Lines:
+
+class _Body:
     def __init__(self, socket: TimedSocket, response: http.client.HTTPResponse) -> None:
         self._socket, self._response = socket, response
 
@@ -24,9 +26,9 @@ class _Lines:
     def backlog_age(self, age: Callable[[], float]) -> None:
         self._socket.backlog_age = age
 
-    async def read_line(self, exchange: Exchange) -> bytes:
+    async def read(self, exchange: Exchange) -> bytes:
         with limited_by(exchange):
-            return self._response.readline()
+            return self._response.read1(_READ_BYTES)
 
     def close(self) -> None:
         self._socket.disconnect()
@@ -72,11 +74,11 @@ class BlockingIo:
                                     decode_content=False)
             return Reply(response.status, response.headers.get("Content-Type", ""), response.data or b"")
 
-    async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> _Lines:
+    async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> _Body:
         with limited_by(exchange):
             socket, response = open_stream(url, self._tls, target, headers)
             if response.status == 200:
-                return _Lines(socket, response)
+                return _Body(socket, response)
             try:
                 raise error_of(response.status, response.read())
             finally:

@@ -222,7 +222,7 @@ def new_pool(url: SplitResult, tls: Tls) -> Any:
 
 def open_stream(url: SplitResult, tls: Tls, path: str,
                 headers: dict[str, str]) -> tuple[TimedSocket, http.client.HTTPResponse]:
-    """Use it inside limited_by(). Unlike urllib3's response, this one can read lines as they arrive."""
+    """Use it inside limited_by(). Unlike urllib3's response, this one can read bytes as they arrive."""
     connection = _StreamConnection(**_options(url, tls))
     connection.request("GET", path, headers=headers)
     return connection.sock, connection.getresponse()

@@ -93,15 +93,16 @@ class Follower:
         draft: dict[str, str | bytes] | None = None if is_synced else {}
         silence_seconds = subscription.exchange.silence_seconds
         while True:
-            waited, message = stopwatch(), await subscription.read()
-            if is_synced and max(waited(), subscription.lines.backlog_age()) > silence_seconds:
+            waited, message = stopwatch() if is_synced else None, await subscription.read()
+            if waited and max(waited(), subscription.body.backlog_age()) > silence_seconds:
                 raise UnavailableError("The stream was interrupted or is behind, so its next messages may be old.")
             if message["type"] == "gap":
                 draft, is_synced = {}, False
                 self._mark_outdated()
             elif message["type"] == "value":
                 draft = dict(self._values.items()) if draft is None else draft
-                name = bytes_of("name", decode_name(message))[len(self._prefix):].decode(errors="surrogateescape")
+                whole_name = decode_name(message).encode(errors="surrogateescape")
+                name = whole_name[len(self._prefix):].decode(errors="surrogateescape")
                 if (value := decode(message)) is None:
                     draft.pop(name, None)
                 else:
@@ -109,7 +110,7 @@ class Follower:
                 if is_synced and not message.get("more"):
                     break
             elif message["type"] == "synced":
-                subscription.lines.backlog_age = stopwatch()
+                subscription.body.backlog_age = stopwatch()
                 break
             elif draft is None:
                 break
@@ -123,7 +124,7 @@ class Follower:
             self._update_indexes.append(cursor_index(message))
         elif "." not in message.get("cursor", ""):  # a cursor with a dot is inside a transaction
             self._complete_index = cursor_index(message)
-        self._age, self._current_seconds = subscription.lines.backlog_age, silence_seconds
+        self._age, self._current_seconds = subscription.body.backlog_age, silence_seconds
         self._connection_error = None
 
     def _mark_outdated(self) -> None:

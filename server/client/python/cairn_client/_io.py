@@ -54,12 +54,12 @@ class Reply(NamedTuple):
     data: bytes
 
 
-class Lines(Protocol):
+class Body(Protocol):
     """The body of a stream. Dropping the last reference closes it too."""
     backlog_age: Callable[[], float]  # the seconds since there was last nothing to read
 
-    async def read_line(self, exchange: Exchange) -> bytes:
-        """Returns no bytes at the end."""
+    async def read(self, exchange: Exchange) -> bytes:
+        """Returns some of the bytes that have arrived, and none at the end."""
 
     def close(self) -> None: ...
 
@@ -87,7 +87,7 @@ class Io(Protocol):
     async def send(self, url: SplitResult, method: str, target: str, body: bytes | None, headers: dict[str, str],
                    exchange: Exchange) -> Reply: ...
 
-    async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> Lines:
+    async def open_stream(self, url: SplitResult, target: str, headers: dict[str, str], exchange: Exchange) -> Body:
         """Raises the CairnError of any status but 200."""
 
     def slots(self, pool: Pool) -> Slots | None:

@@ -10,7 +10,7 @@ from urllib.parse import SplitResult
 from ._arguments import Duration, Name, bytes_of, check_type, moment_text, name_path, with_query
 from ._clock import monotonic
 from ._errors import CairnError, UnavailableError, log
-from ._io import BAD_EXCHANGE, Cancelled, Exchange, Lines, NetworkFailure, is_cancellation
+from ._io import BAD_EXCHANGE, Body, Cancelled, Exchange, NetworkFailure, is_cancellation
 from ._nodes import CallToken, Nodes
 from ._values import Change, Json, change_of, cursor_index, parse_json
 
@@ -22,10 +22,25 @@ def stream_path(kind: str, name: Name, prefix: bool) -> str:
     return with_query(name_path(kind, name, prefix), prefix="true" if prefix else None)
 
 
-async def _read_message(lines: Lines, exchange: Exchange) -> Json:
-    if not (line := await lines.read_line(exchange)):
-        raise NetworkFailure("the node ended the stream")
-    return parse_json(line)
+class _Messages:
+    """Parses the lines of a body. A read that is cancelled loses nothing."""
+
+    def __init__(self, body: Body, exchange: Exchange) -> None:
+        self._body, self._exchange = body, exchange
+        self._lines: deque[bytes] = deque()
+        self._partial: list[bytes] = []
+
+    async def read(self) -> Json:
+        while not self._lines:
+            if not (data := await self._body.read(self._exchange)):
+                raise NetworkFailure("the node ended the stream")
+            *whole, rest = data.split(b"\n")
+            if whole and self._partial:
+                whole[0], self._partial = b"".join([*self._partial, whole[0]]), []
+            if rest:
+                self._partial.append(rest)
+            self._lines.extend(whole)
+        return parse_json(self._lines.popleft())
 
 
 @dataclass
@@ -33,7 +48,8 @@ class Subscription:
     """The messages of one connection. For one thread or task at a time. Its owner may set the exchange's deadline."""
     nodes: Nodes
     url: SplitResult
-    lines: Lines
+    body: Body
+    messages: _Messages
     exchange: Exchange
     first: Json | None
 
@@ -41,7 +57,7 @@ class Subscription:
         """Raises UnavailableError when the connection fails, is cancelled, or is silent for too long."""
         first, self.first = self.first, None
         try:
-            return first or await _read_message(self.lines, self.exchange)
+            return first or await self.messages.read()
         except BAD_EXCHANGE as failure:
             self.close()
             if not self.exchange.cancelled() and monotonic() < self.exchange.deadline:
@@ -51,23 +67,24 @@ class Subscription:
             raise error from None
 
     def close(self) -> None:
-        self.lines.close()
+        self.body.close()
 
 
 async def _open(nodes: Nodes, url: SplitResult, path: str, headers: dict[str, str], exchange: Exchange) -> Subscription:
     try:
-        lines = await nodes.io.open_stream(url, path, headers, exchange)
+        body = await nodes.io.open_stream(url, path, headers, exchange)
+        messages = _Messages(body, exchange)
         try:
-            first = await _read_message(lines, exchange)
+            first = await messages.read()
             if first["type"] == "progress" and "cursor=" not in path:  # it only names the cluster
-                first = {"cluster": first.get("cluster")} | await _read_message(lines, exchange)
+                first = {"cluster": first.get("cluster")} | await messages.read()
         except BaseException:
-            lines.close()
+            body.close()
             raise
     except BAD_EXCHANGE as failure:
         raise exchange.error_of(url, failure) from None
     exchange.deadline, exchange.silence_seconds = math.inf, 3  # three heartbeats
-    return Subscription(nodes, url, lines, exchange, first)
+    return Subscription(nodes, url, body, messages, exchange, first)
 
 
 async def subscribe(nodes: Nodes, path: str, seconds: float, cancelled: Cancelled, cluster: str = "0") -> Subscription:
