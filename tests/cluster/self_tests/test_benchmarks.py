@@ -197,6 +197,13 @@ def test_python_streams(directory):
 
 
 @benchmark
+def test_bulk(directory):
+    needs("etcd", "etcdctl", "node")
+    check_figures(run("bulk", directory, "--rounds 1 --values 200"), "cairn list", "follow() in Python",
+                  "list() in JavaScript", "cairn revert of deletions", "cairn export --dir")
+
+
+@benchmark
 def test_large_plans(directory):
     output = run("large_plans", directory, "--rounds 1 --writes 20 --values 200 --settings 50 --earlier", harness.binary)
     check_figures(output, "undo of 200 writes", "revert of an import of 2000", "first sync through the route",
