@@ -274,4 +274,4 @@ def result_of(opened, latencies, duration_us):
         connection.socket.close()
     latencies.sort()
     return {"requests": len(latencies), "duration_us": duration_us, "p50_us": 1e6 * latencies[len(latencies) // 2],
-            "p99_us": 1e6 * latencies[len(latencies) * 99 // 100], "errors": {}}
+            "p99_us": 1e6 * latencies[len(latencies) * 99 // 100], "max_us": 1e6 * latencies[-1], "errors": {}}

@@ -70,3 +70,8 @@ def flood(api, kind, port, token, connections, seconds):
         return common.run_wrk(f"cairn {kind}", [port], connections, seconds, 1000, 2048,
                               headers=f"Authorization: Bearer {token}")
     return binary_load.run(protocol_of(api, token), kind, [port], connections, connections, seconds, 1000, 2048)
+
+
+def probe(api, kind, port, token, per_second, seconds, value_bytes):
+    """A client that sends at a fixed rate, for one of 100 values."""
+    return binary_load.run_at_rate(protocol_of(api, token), [port], 64, per_second, seconds, 100, value_bytes, kind)

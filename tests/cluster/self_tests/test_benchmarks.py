@@ -83,6 +83,9 @@ def test_compare(directory):
     check_figures(output, "etcd-grpc", "etcd-json", "etcd-c++", "cairn-c++", "nginx", "skeleton",
                   "writes per second, 2 in flight",
                   "single linearizable read", "p99 latency at 100 writes per second", "to the next write")
+    # With several requests in flight, wrk drives Cairn and binary_load.py drives etcd's gRPC.
+    put2, get1 = re.findall(r"^etcd-grpc .*", output, re.MULTILINE)[:2]
+    assert "x p99" not in put2 and "x p99" in get1, output
 
 
 @benchmark
@@ -95,9 +98,9 @@ def test_counters(directory):
 def test_etcd_api(directory):
     needs("etcd")
     output = run("etcd_api", directory, "--rounds 1 --seconds 0.2 --values 500 --stall-keys 1000",
-                 "--rows", "put-1,get,fanout,page,memory,stall", "--small-calls", built("small_calls"))
+                 "--rows", "put-1,get,fanout,page,delete,memory,stall", "--small-calls", built("small_calls"))
     check_figures(output, "one at a time, per second", "one key, per second", "100 watchers, per second",
-                  "their count, per second", "without mapped files", "sorted by revision, which takes")
+                  "their count, per second", "in a range", "without mapped files", "sorted by revision, which takes")
 
 
 @benchmark
