@@ -16,11 +16,17 @@
 
 namespace cairn::fsm {
 
+// Out of line, so that the functions below become plain sums if `out` is null.
+[[gnu::noinline]] inline void append_tag_and_varint(int tag, std::uint64_t value,
+                                                    std::string& out) {
+    out += static_cast<char>(tag);
+    append_varint(value, out);
+}
+
 // For a number that is written even if it is 0.
 inline std::size_t append_tagged_varint(int tag, std::uint64_t value, std::string* out) {
     if (out != nullptr) {
-        *out += static_cast<char>(tag);
-        append_varint(value, *out);
+        append_tag_and_varint(tag, value, *out);
     }
     return 1 + google::protobuf::io::CodedOutputStream::VarintSize64(value);
 }

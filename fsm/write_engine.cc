@@ -89,6 +89,7 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResul
                 .check(sender);
     }
     if (outcome_.failures.empty() && outcome_.refusal == Status::ok) {
+        outcome_.results.reserve(on_result ? 0 : write_.operations.size());
         for (const Operation& operation : write_.operations) {
             if (on_result) {
                 on_result(apply(operation));

@@ -15,10 +15,11 @@
 
 // Options for jemalloc: a background thread returns unused memory to the system within a second.
 // That includes large buffers, which would otherwise be returned at once and not be reused.
-// Requests begin and end in batches, and a thread's cache keeps the coroutine frames of one.
+// Requests begin and end in batches, and a thread's cache keeps the coroutine frames of one. Two
+// frames of a request can have the same size class.
 #define CAIRN_MALLOC_OPTIONS                                                                    \
     "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,oversize_threshold:0," \
-    "tcache_nslots_small_min:80"
+    "tcache_nslots_small_min:160"
 extern "C" {
 const char* malloc_conf = CAIRN_MALLOC_OPTIONS;
 }

@@ -239,7 +239,7 @@ bool parse_plain_body(std::string_view body, std::string& value) {
     if (is_base64) {
         return decode_base64(text, value);
     }
-    value.assign(text);
+    value = std::string(text);
     return fsm::is_valid_utf8(text);
 }
 

@@ -278,8 +278,12 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
     // An unknown method can be the rest of a body whose Content-Length was too small.
     context.method = method_name(http.method);
     context.route = routes.empty() ? no_route : routes.front().path;
-    context.request_id = trace.request_id;
-    context.trace_id = trace.trace_id;
+    context.request_id.clear();
+    context.trace_id.clear();
+    if (!trace.request_id.empty() || !trace.trace_id.empty()) {
+        context.request_id = trace.request_id;
+        context.trace_id = trace.trace_id;
+    }
     context.timeout_ms = 0;
     context.receipt = {};
 }
