@@ -111,6 +111,16 @@ def test_etcd_snapshot(directory):
 
 
 @benchmark
+def test_features(directory):
+    needs("curl", "node", "npm")
+    output = run("features", directory, "--rounds 1 --scale 0.02 --seed 7", statuses=(0, 3))
+    if "needs Chromium" in output:
+        raise MissingTool("Chromium is not installed")
+    check_figures(output, "| get | 40 bytes", "| undo | 10 values", "| get with a JWT | 2 bound tokens")
+    assert re.search(r"^\| get \|( [^|]+ \|){7}$", output, re.MULTILINE), f"{output}\nan interface has no figures"
+
+
+@benchmark
 def test_flags(directory):
     needs("wrk")
     check_figures(run("flags", directory, "--rounds 1"), "against local reads", "flags, against 100")
