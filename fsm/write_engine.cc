@@ -1,6 +1,7 @@
 #include "fsm/write_engine.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "fsm/etcd/leases.h"
@@ -404,10 +405,21 @@ std::size_t StateMachine::WriteEngine::remove_prefix(std::string_view prefix) {
 std::size_t StateMachine::WriteEngine::remove_range(const NameRange& names) {
     const auto first_event = std::ssize(events_);
     reserve_events(usage_of(machine_.values_, names).values, events_);
-    std::optional<std::string> name;
-    while (const Stored* const next = RangeCursor(machine_.values_, names, name).get()) {
-        name = next->name();
-        remove(*name);  // and what is tied to it
+    FSM_INVARIANT(write_.sees_overdue);
+    // A removal invalidates the cursor, so one search finds several values.
+    std::array<const Stored*, 16> found{};
+    for (std::size_t count = 1; count > 0;) {
+        RangeCursor cursor(machine_.values_, names);
+        for (count = 0; count < found.size() && cursor.get() != nullptr; cursor.next()) {
+            found[count++] = cursor.get();
+        }
+        for (const Stored* const stored : std::span(found).first(count)) {
+            const std::size_t event_count = events_.size();
+            machine_.remove(*stored, false, events_);
+            if (events_.size() > event_count + 1) {
+                break;  // the values that were tied to it may be among those found
+            }
+        }
     }
     return std::count_if(events_.begin() + first_event, events_.end(),
                          [&](const Event& event) { return names.contains(event.name); });
