@@ -32,26 +32,27 @@ void ResponseBatch::send_some() {
         BatchedResponse& response = queue_.front();
         queue_.pop_front();
         batch.push_back(response);
-        ClientSocket& socket = response.socket;
         const net::const_buffer bytes = net::buffer(response.rest);
-        const bool is_in_ring =
-            uses_ring && !socket.is_secure() && socket.plain().is_open() &&
-            ring_.add(socket.plain().native_handle(), {&bytes, 1}, response.ring_bytes);
-        if (!is_in_ring) {
-            boost::system::error_code ignored;  // the session meets it again with the rest
-            response.rest.remove_prefix(socket.write_some(bytes, ignored));
-        }
+        response.is_in_ring =
+            uses_ring && response.socket.plain().is_open() &&
+            response.socket.begin_ring_write(ring_, {&bytes, 1}, response.ring_bytes);
     }
     ring_.submit();
+    for (BatchedResponse& response : batch) {
+        std::size_t bytes =
+            response.is_in_ring ? response.socket.end_ring_write(response.ring_bytes) : 0;
+        if (bytes == 0) {
+            boost::system::error_code ignored;  // the session meets it again with the rest
+            bytes = response.socket.write_some(net::buffer(response.rest), ignored);
+        }
+        response.rest.remove_prefix(bytes);
+    }
     schedule();
     // By now the first clients have often sent their next request, which saves a read that finds
     // nothing.
     while (!batch.empty()) {
         BatchedResponse& response = batch.front();
         batch.pop_front();
-        if (response.ring_bytes > 0) {
-            response.rest.remove_prefix(response.socket.count_sent(response.ring_bytes));
-        }
         response.done.resume();
     }
 }

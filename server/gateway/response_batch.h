@@ -1,5 +1,5 @@
 // Sends the HTTP responses that become ready together, as those of one round of writes do. They
-// share one handler of the event loop and, without TLS, one system call.
+// share one handler of the event loop and one system call.
 //
 // Each io_context has one, which is used on its thread: see net::use_service(). It is apart from
 // SendTurns, so that a response never waits behind a broadcast.
@@ -26,7 +26,9 @@ struct BatchedResponse : AutoUnlinkHook {
     // Once it is done: what the socket didn't take at once, also after an error.
     std::string_view rest;
     Event done;
-    std::size_t ring_bytes = 0;  // the batch's
+    // These two are the batch's.
+    bool is_in_ring = false;
+    std::size_t ring_bytes = 0;
 };
 
 class ResponseBatch : public net::execution_context::service {
