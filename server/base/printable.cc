@@ -1,5 +1,6 @@
 #include "server/base/printable.h"
 
+#include <algorithm>
 #include <cstdint>
 
 #include <spdlog/fmt/fmt.h>
@@ -8,7 +9,16 @@ namespace cairn::server {
 namespace {
 
 void append_escaped(std::string_view text, bool json, std::string& out) {
+    const auto is_special = [json](char byte) {
+        return byte < ' ' || byte > '~' || (json && (byte == '"' || byte == '\\'));
+    };
     while (!text.empty()) {
+        if (const auto special = std::ranges::find_if(text, is_special); special != text.begin()) {
+            const std::string_view plain(text.begin(), special);
+            out += plain;
+            text.remove_prefix(plain.size());
+            continue;
+        }
         const DecodedCharacter character = decode_utf8(text);
         const auto code = static_cast<std::uint32_t>(character.code_point);
         if (!character.valid) {
@@ -50,8 +60,8 @@ std::size_t plain_ascii_prefix(std::string_view text) {
 }
 
 std::string printable(std::string_view text) {
-    std::string out(text.substr(0, plain_ascii_prefix(text)));
-    append_escaped(text.substr(out.size()), false, out);
+    std::string out;
+    append_escaped(text, false, out);
     return out;
 }
 

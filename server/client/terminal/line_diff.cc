@@ -177,6 +177,12 @@ bool is_hard_to_see(char32_t code_point) {
 std::string visible_text(std::string_view text, bool doubles_backslashes) {
     std::string shown;
     while (!text.empty()) {
+        const std::size_t plain = server::plain_ascii_prefix(text);
+        if (plain > 0 && !doubles_backslashes) {
+            shown += text.substr(0, plain);
+            text.remove_prefix(plain);
+            continue;
+        }
         const server::DecodedCharacter character = server::decode_utf8(text);
         if (is_hard_to_see(character.code_point)) {
             shown += fmt::format("\\u{:04x}", static_cast<std::uint32_t>(character.code_point));
