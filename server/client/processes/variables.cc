@@ -257,8 +257,9 @@ std::string variable_name(std::string_view rest, VariableStyle style) {
 
 bool is_guarded_variable(std::string_view name, VariableStyle style) {
     const std::string capitals = variable_name(name, VariableStyle::capitals);
+    // Only a name that isn't printable ASCII has no capitals.
     const auto is_start = [&](const char* start) {
-        return boost::istarts_with(name, start) || capitals.starts_with(start);
+        return capitals.empty() ? boost::istarts_with(name, start) : capitals.starts_with(start);
     };
     return guarded_variables.find(" " + capitals + " ") != std::string_view::npos ||
            std::ranges::any_of(guarded_variable_starts, is_start) ||
