@@ -244,7 +244,7 @@ void WatchExecutor::handle(WatchUpdate update) {
         }
         complain(reason);
     }
-    if (!message_text(message).empty() && (*status == 0 || !options_.retry)) {
+    if (has_message_text(message) && (*status == 0 || !options_.retry)) {
         ++counted_;
     }
 }

@@ -49,13 +49,19 @@ std::string put_text(const Response<WrittenValue>& written, bool is_update, bool
                        name, written->index);
 }
 
+bool has_message_text(const Json& message) {
+    const std::string type = string_of(message, "type");
+    return type == "value" || type == "created" || type == "updated" || type == "deleted" ||
+           type == "gap";
+}
+
 std::string message_text(const Json& message) {
+    if (!has_message_text(message)) {
+        return {};
+    }
     const std::string type = string_of(message, "type");
     if (type == "gap") {
         return "-\tgap\n";
-    }
-    if (type != "value" && type != "created" && type != "updated" && type != "deleted") {
-        return {};
     }
     const bool is_deleted = type == "deleted";
     const bool is_gone = is_deleted || (type == "value" && !value_bytes(message));

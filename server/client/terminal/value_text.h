@@ -18,7 +18,9 @@ std::string previous_text(std::string_view name, std::uint64_t index, std::strin
 // Says what a put did. An update had a condition, so it knows the previous value.
 std::string put_text(const Response<WrittenValue>& written, bool is_update, bool shows_value);
 
-// A message of a stream, its fields separated by tabs; empty if it is of no interest to people.
+// Whether a message of a stream is of interest to people.
+bool has_message_text(const Json& message);
+// Such a message, its fields separated by tabs; empty for the others.
 std::string message_text(const Json& message);
 
 }  // namespace cairn::client

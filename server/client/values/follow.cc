@@ -90,9 +90,8 @@ int follow(const Subscribe& request, std::uint64_t count, Session& session) {
     std::uint64_t counted = 0;  // messages, without those that only --json prints
     const Asked asked =
         read_for_user(request, session.endpoints, [&](const Json& message, std::string_view line) {
-            const std::string text = message_text(message);
-            is_written = print(session.json ? json_line(line) : text);
-            return is_written && (text.empty() || ++counted != count);
+            is_written = print(session.json ? json_line(line) : message_text(message));
+            return is_written && (!has_message_text(message) || ++counted != count);
         });
     if (asked.verdict.exit_status != exit_done) {
         return fail(session, asked, asked.verdict.reason);
