@@ -3,6 +3,7 @@ import contextlib
 import datetime
 import glob
 import os
+import pathlib
 import random
 import subprocess
 import urllib.parse
@@ -298,3 +299,51 @@ def test_a_backup_that_is_ahead_of_the_store_gets_no_changes(make_cluster):
     assert ask(client, "/v1/cluster/history", after=index - 1).status == 200
     ahead = ask(client, "/v1/cluster/history", after=index + 1000)
     assert ahead.status == 410 and "ahead of this cluster" in ahead.json["detail"], ahead
+
+
+def test_a_large_value_is_stored_once_and_every_reader_gets_it(make_cluster, directory):
+    cluster = make_cluster(size=1, options=["--snapshot-entries", "20"], etcd=True)
+    node = cluster.nodes[0]
+    client, dice = node.client(), random.Random(1)
+    written = [(f"big/{number % 4}", dice.randbytes(3000).hex()) for number in range(60)]
+    backup = os.path.join(directory, "backup")
+    target = ["--endpoint", f"127.0.0.1:{node.http_port}"]
+    follow = [harness.binary, "backup", "--follow", backup, "--store", harness.store or "default", *target]
+    with subprocess.Popen(follow, env=harness.clean_environment(), stdout=subprocess.DEVNULL) as follower:
+        try:
+            wait_until(lambda: glob.glob(backup + "/*.backup"), 30, "the first backup")
+            indexes = [client.put(name, value).json["index"] for name, value in written]
+            deleted = client.request("POST", "/v1/txn", {"operations": [{"delete_prefix": {"prefix": "big/"}}]}).json["index"]
+            wait_until(lambda: any(float(path.split("-")[-2]) >= deleted for path in glob.glob(backup + "/*.changes")),
+                       30, "the backup has the deletion")
+        finally:
+            follower.terminate()
+    displace(node)
+    restart(cluster, node)
+    stored = b"".join(pathlib.Path(path).read_bytes() for path in history_files(node))
+    assert [stored.count(value.encode()) for _, value in written] == [1] * len(written)
+
+    def check(reader, first):
+        found = changes(reader.client(), prefix="big/")[:3:-1]
+        assert [(each["name"], each["value"]) for each in found] == written[first:]
+        assert [each["prev_value"]["value"] for each in found if "prev_value" in each] == [
+            value for _, value in written[max(first - 4, 0):-4]]
+        assert values_at(reader.client(), indexes[40], prefix="big/") == dict(written[:41])
+        with etcd.client(reader) as other, other.watch(start_revision=indexes[50], prev_kv=True, **etcd.prefix("big/")) as watch:
+            assert [event["prev_kv"]["value"].decode() for event in watch.events(14)[:10]] == [
+                value for _, value in written[46:56]]
+
+    check(node, 0)
+    subprocess.run([harness.binary, "store", "restore", "restored", backup, "--to", str(indexes[30]), *target],
+                   env=harness.clean_environment(), capture_output=True, check=True)
+    assert node.client().get("big/0", "?store=restored").json["value"] == written[28][1]
+    joined = cluster.join(2)
+    cluster.wait_caught_up()
+    check(joined, 0)
+
+    assert node.client().request("POST", "/v1/cluster/forget", {"before": str(indexes[29])}).status == 200
+    for each in cluster.nodes:
+        wait_until(lambda n=each: not any(contains(history_files(n), value) for _, value in written[:26]), 30, "the erasure")
+        check(each, 30)
+    assert node.client().request("POST", "/v1/undo", {"indexes": [deleted]}).status == 200
+    assert {each["name"]: each["value"] for each in pages(node.client(), "/v1/values", "values", prefix="big/")} == dict(written)

@@ -187,6 +187,15 @@ def test_networks(directory):
 
 
 @benchmark
+def test_history(directory):
+    needs("etcd")
+    needs("h2load")
+    check_figures(run("history", directory, "large --rounds 1 --scale 0.01"), "deleting ranges", "puts of 500 KB")
+    check_figures(run("history", directory, "share --rounds 1 --scale 0.01"), "a small put")
+    check_figures(run("history", directory, "month --rounds 1 --scale 0.01"), "one name's history", "memory, MiB")
+
+
+@benchmark
 def test_past(directory):
     needs("etcd")
     check_figures(run("past", directory, "--rounds 1 --changes 100"), "watch prefixes", "read keys", "with connecting")

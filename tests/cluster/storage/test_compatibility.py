@@ -74,6 +74,12 @@ def check_history_files(node):
     assert "history is shorter" not in node.log_tail(1000)
 
 
+def check_omitted_values(node):
+    """The files have each of these values once."""
+    updates = node.client().request("GET", "/v1/changes?prefix=padding").json["changes"][1:-1]
+    assert [change["prev_value"]["value"] for change in reversed(updates)] == [f"{number:1000}" for number in range(63)]
+
+
 def check_stores(cluster, version):
     with open(recorded(version, "stores.json"), encoding="utf-8") as file:
         known = json.load(file)
@@ -137,6 +143,7 @@ def check_data_directories(make_cluster, versions):
                 sample_marks.check_changes(node.client(), prefix)
             if int(version) >= 26:
                 check_identities(node, version)
+                check_omitted_values(node)
         check_etcd_api(cluster, version)
         if int(version) >= 14:
             check_stores(cluster, version)
