@@ -5,7 +5,7 @@
 // no recovery: the log brings all later changes again, and the archive writes those that it lacks.
 //
 // A large value is stored once: the record that ends it refers to the one that wrote it. So the
-// first files after a hole or a deletion may serve only as sources; see oldest_complete().
+// first files after a hole or a deletion may lack some ended values; see oldest_complete().
 //
 // A file that can't be written, is damaged, or can't be opened at the start makes a hole, with a
 // warning in the log. A read error deletes a file only if it proves damage.

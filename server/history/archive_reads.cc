@@ -49,8 +49,10 @@ Progress progress_after(const Archive& archive, const Archive::Span& span,
 // advances `place`, and so does `skip`, which gets a digest.
 Progress read_files(Archive& archive, const fsm::Cursor& place, const auto& skip,
                     const auto& read_file, const auto& has_enough) {
-    Progress progress =
-        place < archive.oldest_readable().place ? Progress::too_old : Progress::more;
+    // Before oldest_complete(), only a reader that needs a lost source fails.
+    Progress progress = place < std::max(archive.oldest().place, archive.expired())
+                            ? Progress::too_old
+                            : Progress::more;
     for (std::uint64_t cost = 0; progress == Progress::more && cost < read_cost_per_call.get();) {
         if (const std::optional<Archive::Span> digest = archive.digest_after(place)) {
             use_digest(archive, *digest, cost, skip);

@@ -280,7 +280,7 @@ def test_the_history_gives_way_on_a_full_disk(make_cluster):
     node = cluster.nodes[0]
     with small_disk(node, "tmpfs") as disk:
         cluster.start()
-        for _ in range(4):
+        for _ in range(8):
             displace(node)
         assert disk_bytes(node) > 70 * MEBIBYTE
         node.pause()  # or the filler would also take the room that the node makes

@@ -239,6 +239,8 @@ TEST_CASE(
     CHECK(past.archive->oldest().place == lost.last.place);
     CHECK(past.archive->oldest_readable().place > fsm::Cursor{45});
     past.check_readable();
+    part = {.names = {"v/25", ""}, .place = lost.last.place};
+    CHECK(replay(*past.archive, part) == Progress::done);
 
     server::v1::HistoryPart copy;
     REQUIRE(read_part(*peer.archive, lost.after.place, lost.last.place, SIZE_MAX, copy) ==
