@@ -313,7 +313,8 @@ def test_a_large_value_is_stored_once_and_every_reader_gets_it(make_cluster, dir
         try:
             wait_until(lambda: glob.glob(backup + "/*.backup"), 30, "the first backup")
             indexes = [client.put(name, value).json["index"] for name, value in written]
-            deleted = client.request("POST", "/v1/txn", {"operations": [{"delete_prefix": {"prefix": "big/"}}]}).json["index"]
+            deletions = [{"delete": {"name": name}} for name in dict(written)]
+            deleted = client.request("POST", "/v1/txn", {"operations": deletions}).json["index"]
             wait_until(lambda: any(float(path.split("-")[-2]) >= deleted for path in glob.glob(backup + "/*.changes")),
                        30, "the backup has the deletion")
         finally:
