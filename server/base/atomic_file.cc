@@ -56,6 +56,7 @@ bool AtomicFile::open(mode_t mode) {
             std::signal(signal, remove_and_end);
         }
     }
+    owns_temporary_ = true;  // a signal can arrive before openat() has returned
     const auto create = [&] {
         file_ = Descriptor(::openat(directory_, temporary_path_.c_str(),
                                     O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
@@ -73,10 +74,13 @@ bool AtomicFile::close() {
     return ::fsync(file_.get()) == 0 && close_if_named();
 }
 
-// Before Linux 5.8, syncfs() doesn't report a failed write. This call does.
+// Before Linux 5.8, syncfs() doesn't report a failed write. This call does, but sandboxes may lack
+// it.
 bool AtomicFile::close_synced() {
-    return ::sync_file_range(file_.get(), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) == 0 &&
-           close_if_named();
+    if (::sync_file_range(file_.get(), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) == 0) {
+        return close_if_named();
+    }
+    return (errno == ENOSYS || errno == EPERM) && close();
 }
 
 bool AtomicFile::close_if_named() {

@@ -49,7 +49,7 @@ class AtomicFile {
     const std::string temporary_path_;
     const int directory_;
     Descriptor file_;
-    bool owns_temporary_ = false;
+    std::atomic<bool> owns_temporary_ = false;
     std::atomic<AtomicFile*> earlier_ = nullptr;  // the signal handler follows these links
 };
 

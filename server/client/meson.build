@@ -34,6 +34,7 @@ client_data_sources = files(
   'files/ignore_rules.cc',
   'files/sync.cc',
   'files/sync_request.cc',
+  'files/temporary_files.cc',
   'files/write_checks.cc',
   'history/changes.cc',
   'history/last_write.cc',

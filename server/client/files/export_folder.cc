@@ -64,6 +64,7 @@ class FolderExport {
 
     server::Expected<> write(const FileChange& change, FileBatch& batch);
     void write_all();
+    void remove_leftovers() const;
     void remove_emptied_folders() const;
     void verify();
 
@@ -402,6 +403,19 @@ server::Expected<> FolderExport::write(const FileChange& change, FileBatch& batc
     return replace();
 }
 
+// A killed export may have finished with a folder, so this visits those without changes too.
+void FolderExport::remove_leftovers() const {
+    std::set<std::string_view> folders;
+    for (const auto& [rest, value] : values_) {
+        folders.insert(folders.end(), std::string_view(rest).substr(0, rest.rfind('/') + 1));
+    }
+    for (const std::string_view folder : folders) {
+        folder_.remove_leftovers(std::string(folder), [this](const std::string& rest) {
+            return values_.contains(rest);
+        });
+    }
+}
+
 // This comes last: a folder that is removed and created again would lose its permissions.
 void FolderExport::remove_emptied_folders() const {
     for (std::string rest : pruned_) {
@@ -431,6 +445,7 @@ void FolderExport::write_all() {
                           std::to_string(changes_.size()) + " files were changed");
         }
     }
+    remove_leftovers();
     remove_emptied_folders();
     if (!changes_.empty()) {
         verify();

@@ -13,8 +13,7 @@
 #include <unistd.h>
 
 #include "server/base/machine.h"
-#include "server/base/printable.h"
-#include "server/base/random_number.h"
+#include "server/client/files/temporary_files.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -61,8 +60,7 @@ bool SyncBudget::take(std::size_t file_count, std::uint64_t unwritten_bytes) {
 FileBatch::File::File(std::shared_ptr<const Descriptor> its_folder, std::string name,
                       std::string its_path)
     : folder(std::move(its_folder)),
-      file(std::move(name), ".cairn-" + server::hexadecimal(server::random_number()),
-           folder->get()),
+      file(std::move(name), new_temporary_name(), folder->get()),
       path(std::move(its_path)) {}
 
 FileBatch::FileBatch(std::size_t total_file_count)

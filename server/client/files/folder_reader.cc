@@ -15,6 +15,7 @@
 #include "fsm/types.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
+#include "server/client/files/temporary_files.h"
 #include "server/client/terminal/output.h"
 #include "server/client/values/listing.h"
 
@@ -127,7 +128,8 @@ void FolderReader::read_directory(const Entry& folder, const fs::path& real,
          !error && entry != fs::directory_iterator() && !is_full(); entry.increment(error)) {
         std::string name = entry->path().filename();
         std::error_code broken_link;  // read_entry() reports it
-        if (!is_git_entry(name) && !(is_volume && name.starts_with("..")) &&
+        if (!is_git_entry(name) && !is_temporary_name(name) &&
+            !(is_volume && name.starts_with("..")) &&
             !rules_.excludes(rest + name, entry->is_directory(broken_link))) {
             bytes_ += held_bytes(rest.size() + name.size(), 0);
             ++entries_;

@@ -15,6 +15,7 @@
 #include "server/base/atomic_file.h"
 #include "server/base/printable.h"
 #include "server/client/files/folder_reader.h"
+#include "server/client/files/temporary_files.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -205,8 +206,12 @@ server::Expected<> FolderWriter::replace(const std::string& rest, std::string_vi
         batch.add(std::move(parent), last_part_of(rest), path_of(rest), bytes.size());
     // The directory isn't synced, because that is slow for thousands of files. After a crash, the
     // user can repeat the export.
-    if (file.open(new_file_mode(uses_umask_ && !access)) &&
-        (!access || access->apply_to(file.descriptor())) && write_whole(file.descriptor(), bytes) &&
+    const bool is_open = file.open(new_file_mode(uses_umask_ && !access));
+    if (is_open) {
+        mark_in_use(file.descriptor());
+    }
+    if (is_open && (!access || access->apply_to(file.descriptor())) &&
+        write_whole(file.descriptor(), bytes) &&
         (!access || access->apply_mode_to(file.descriptor()))) {
         return {};
     }
@@ -251,6 +256,12 @@ server::Expected<> FolderWriter::remove(const std::string& rest) const {
          (errno == EISDIR && ::unlinkat(parent.get(), name.c_str(), AT_REMOVEDIR) == 0));
     return is_removed ? server::Expected<>()
                       : server::Error::unavailable(system_error(path_of(rest)));
+}
+
+void FolderWriter::remove_leftovers(const std::string& rest,
+                                    const std::function<bool(const std::string&)>& is_value) const {
+    remove_abandoned_files(open_parent(rest, false),
+                           [&](const char* name) { return is_value(rest + name); });
 }
 
 void FolderWriter::remove_if_empty(const std::string& rest) const {

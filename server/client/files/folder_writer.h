@@ -5,6 +5,7 @@
 // the file.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -75,6 +76,9 @@ class FolderWriter {
     server::Expected<> remove(const std::string& rest) const;
     // Does nothing to a folder that has entries or may not be removed.
     void remove_if_empty(const std::string& rest) const;
+    // Deletes what a killed export has left in a folder. `rest` is empty or ends with a slash.
+    void remove_leftovers(const std::string& rest,
+                          const std::function<bool(const std::string&)>& is_value) const;
 
  private:
     // The folder that contains `rest`. Not open, with errno, if that failed.

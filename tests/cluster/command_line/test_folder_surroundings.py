@@ -1,20 +1,25 @@
 """sync and export don't rely on git or the file system to give a usable response."""
+import fcntl
 import os
 import pathlib
+import re
 import subprocess
+import tempfile
 import unittest
 
 import cluster as harness
 import plans
 from disks import SmallDisk
 from greedy import skip_with_sanitizer
-from program import preloading
+from program import needs, preloading
 
 
-def cairn(cluster: harness.Cluster, *words: object, **variables: str) -> subprocess.CompletedProcess:
+def cairn(cluster: harness.Cluster, *words: object, traced: str = "", **variables: str) -> subprocess.CompletedProcess:
+    """`traced` has options for strace, which writes to stderr."""
     environment = harness.clean_environment(CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}", **variables)
-    return subprocess.run([harness.binary, *map(str, words)], env=environment, capture_output=True, text=True,
-                          check=False, timeout=30 * harness.slowness)
+    command = [*(("strace", *traced.split()) if traced else ()), harness.binary, *map(str, words)]
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False,
+                          timeout=30 * harness.slowness)
 
 
 def make_repository(home: str, script: str) -> dict[str, str]:
@@ -114,3 +119,56 @@ def test_many_files_with_few_descriptors(cluster: harness.Cluster, name: str, di
                        env=harness.clean_environment(CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}"),
                        stdout=subprocess.DEVNULL, check=True, timeout=60 * harness.slowness)
         assert {str(path.relative_to(out)): path.read_text() for path in out.glob("*/*")} == files
+
+
+def temporary_files(directory: str) -> list[pathlib.Path]:
+    return list(pathlib.Path(directory).rglob(".cairn-*"))
+
+
+def test_what_a_killed_export_leaves_is_never_synced_and_soon_deleted(cluster: harness.Cluster, name: str,
+                                                                      directory: str) -> None:
+    needs("strace")
+    client = cluster.nodes[0].client()
+    plans.write(client, {f"{name}/a/{number % 2}/{number}.key": "secret" for number in range(40)} | {f"{name}/a/z": ""})
+    killed = cairn(cluster, "export", f"{name}/a", "--dir", directory, traced="-e inject=/^rename:signal=KILL:when=3")
+    assert killed.returncode == -9 and len(temporary_files(directory)) == 39, killed
+    result = cairn(cluster, "sync", directory, f"{name}/b", "--exclude", "*.key")
+    assert result.returncode == 0 and not client.request("GET", f"/v1/values?prefix={name}/b/").json["values"], result
+
+    in_use, value = temporary_files(directory)[0], pathlib.Path(directory, ".cairn-0123456789abcdef")
+    client.put(f"{name}/a/{value.name}", "kept")
+    with open(in_use, "rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)  # as a running export does
+        assert cairn(cluster, "export", f"{name}/a", "--dir", directory).returncode == 0
+        assert set(temporary_files(directory)) == {in_use, value}
+    assert cairn(cluster, "export", f"{name}/a", "--dir", directory).returncode == 0
+    assert temporary_files(directory) == [value]
+
+
+def test_a_signal_during_the_creation_of_a_file_leaves_none(cluster: harness.Cluster, name: str, directory: str) -> None:
+    needs("strace")
+    plans.write(cluster.nodes[0].client(), plans.numbered(f"{name}/", 5, "v"))
+    calls = cairn(cluster, "export", name, "--dir", f"{directory}/a", traced="-e openat").stderr.splitlines()
+    step = [number for number, line in enumerate(calls, 1) if ".cairn-" in line][2]
+    result = cairn(cluster, "export", name, "--dir", f"{directory}/b", traced=f"-e inject=openat:signal=TERM:when={step}")
+    assert result.returncode == -15 and "O_EXCL" in result.stderr and not temporary_files(directory), result
+
+
+def test_an_export_syncs_each_file_before_it_has_its_name(cluster: harness.Cluster, name: str) -> None:
+    needs("strace")
+    plans.write(cluster.nodes[0].client(), plans.numbered(f"{name}/", 1100, "v"))
+    for fault in ("", "-e inject=syncfs:error=EIO", "-e inject=sync_file_range:error=ENOSYS"):
+        with tempfile.TemporaryDirectory(dir=os.path.dirname(harness.binary)) as out:  # tmpfs would get no syncfs()
+            result = cairn(cluster, "export", name, "--dir", out,
+                           traced=f"-y -e trace=write,fsync,syncfs,sync_file_range,/^rename {fault}")
+            assert result.returncode == 0 and len(os.listdir(out)) == 1100, result.stderr[-500:]
+        unsynced, renamed = set(), 0
+        for call, file in re.findall(r"^(\w+)\(.*?(\.cairn-\w+).* = \d+$", result.stderr, re.MULTILINE):
+            if call == "write":
+                unsynced.add(file)
+            elif call in ("fsync", "syncfs"):
+                unsynced -= {file} if call == "fsync" else set(unsynced)
+            elif call.startswith("rename"):
+                assert file not in unsynced, fault
+                renamed += 1
+        assert renamed == 1100
