@@ -67,7 +67,7 @@ void Archive::truncate(const fsm::TimedCursor& state) {
     while (!sealed_.empty() && sealed_.back().last.place > state.place) {
         const Span span = sealed_.back();
         if (span.after.place < state.place) {
-            cut(span, span.after.place, state, 0);
+            cut(span, span.after.place, state, {});
         } else {
             remove(span);
         }
@@ -133,7 +133,7 @@ void Archive::adopt(const std::string& name) {
             remove_file(files, path);
             return;
         }
-        cut(previous, previous.after.place, (*file)->after(), 0);
+        cut(previous, previous.after.place, (*file)->after(), {});
     }
     insert(span_of(**file, (*file)->file_bytes()));
 }
@@ -228,7 +228,7 @@ IoResult<void> Archive::write(const Applied& applied) {
             RAFT_RETURN_IF_FAILED(add_side_effects(event.at_index));
             if (!reuse_until(record.end)) {
                 RAFT_RETURN_IF_FAILED(make_room(newest_, record));
-                record.omits_ended_bytes = may_omit_ended(event, first);
+                record.omitted_bytes = bytes_to_omit(event, first);
                 RAFT_RETURN_IF_FAILED(newest_->add(record, event));
             }
         }
@@ -294,7 +294,7 @@ bool Archive::fill(const server::v1::HistoryPart& part, const fsm::Cursor& until
     const auto add_all = [&]() -> IoResult<void> {
         for (std::string_view rest = part.records(); !rest.empty();) {
             const std::optional<Record> record = take_record(rest);
-            if (!record || record->omits_ended_bytes || record->end <= filler_->end().place ||
+            if (!record || record->omits_ended_bytes() || record->end <= filler_->end().place ||
                 record->end > last.place) {
                 return damage_error();
             }

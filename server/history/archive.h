@@ -97,6 +97,14 @@ struct ArchiveStatus {
     Timeline timeline = {};
 };
 
+// What a copy of a file does with the records that omit their ended values.
+struct Restoring {
+    // Those after this place get their values back if the source isn't after it.
+    fsm::Cursor place = {0};
+    // Sources up to this entry were deleted earlier, so their lack is no damage.
+    fsm::Index lost_index = 0;
+};
+
 class Archive {
  public:
     // A file, sealed or not. Valid until the next change.
@@ -126,7 +134,7 @@ class Archive {
     const fsm::TimedCursor& end() const { return newest_->end(); }
     fsm::TimedCursor oldest() const;
     // From here on, it also has the sources of the records.
-    fsm::TimedCursor oldest_complete() const;
+    fsm::TimedCursor oldest_complete() const { return complete_from(oldest()); }
     // Clients must get no change up to this place.
     const fsm::Cursor& expired() const { return expired_.last.place; }
     // The later one of oldest_complete() and expired().
@@ -155,7 +163,6 @@ class Archive {
         std::uint64_t file_id = 0;  // of the newest file when they were chosen
         fsm::Cursor after = {};
         std::int64_t chosen_ns = 0;
-        std::uint64_t large_ended_bytes = 0;  // in that file, omitted or not
     };
 
     std::string path_of(const Span& span) const;
@@ -178,12 +185,17 @@ class Archive {
     void add_clock_steps(const ChangeFile& file);
     std::int64_t age_ns(const fsm::TimedCursor& place) const;
     void advance(AgeBoundary& boundary, std::int64_t age_ns_max, std::int64_t utc_ns);
-    // Keeps only the records of this file between two places. Those with a source up to
-    // `erased_index` get their ended values back.
+    // Keeps only the records of this file between two places.
     void cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last,
-             fsm::Index erased_index);
+             const Restoring& restoring);
     void erase_until(const fsm::Cursor& place);
-    void erase_files_until(const fsm::Cursor& place);
+    // The later changes stay readable, unless the disk lacks the space for their ended values.
+    void erase_files_until(fsm::Cursor place);
+    // Returns the first place from `place` on at which the files can be made independent of the
+    // earlier ones within the allowance.
+    fsm::Cursor affordable_start(const fsm::Cursor& place) const;
+    // Before a much lower limit deletes the sources of most records, this restores the newest ones.
+    void save_newest();
     // Deletes the oldest changes until the rest fits into the allowance.
     void give_way();
     // Deletes at least the first `bytes` of the oldest file.
@@ -194,8 +206,11 @@ class Archive {
     void note_write(const IoResult<void>& written);
     std::int64_t file_span_ns() const;
 
-    // The event is the next one of the newest file.
-    bool may_omit_ended(const fsm::Event& event, const fsm::Cursor& oldest);
+    // Returns Record::omitted_bytes for the next event of the newest file.
+    std::uint32_t bytes_to_omit(const fsm::Event& event, const fsm::Cursor& oldest);
+    bool has_near_source(const fsm::Event& event, const fsm::Cursor& oldest);
+    // Returns what oldest_complete() would be without the files before `first`.
+    fsm::TimedCursor complete_from(const fsm::TimedCursor& first) const;
     void choose_sources(const fsm::TimedCursor& now);
     // Counts the first files that have neither younger changes nor the sources of such changes.
     std::size_t count_older_files(std::int64_t age_ns_max) const;
@@ -217,6 +232,8 @@ class Archive {
     bool may_lack_digest_ = false;
     bool has_digest_failed_ = false;
     Sources sources_;
+    // Positive if references to earlier files would have saved a third of the recent records.
+    std::int64_t gain_bytes_ = 0;
     // Where the files begin that wait for the next start, unless they expire or are erased first.
     std::set<fsm::Cursor> unreadable_;
     Timeline timeline_;

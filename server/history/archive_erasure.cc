@@ -1,7 +1,9 @@
 // Archive: erases forgotten changes, and rewrites the files of which only a part may stay.
 #include <algorithm>
-#include <iterator>
+#include <cstdint>
+#include <deque>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -71,20 +73,23 @@ class FileCopy {
     bool has_grown_ = false;
 };
 
-IoResult<void> copy_record(const EventReader& reader, const Record& record, fsm::Index erased_index,
-                           FileCopy& copy) {
-    if (!record.omits_ended_bytes || record.ended_index > erased_index) {
+IoResult<void> copy_record(const EventReader& reader, const Record& record,
+                           const Restoring& restoring, FileCopy& copy) {
+    if (!record.omits_ended_bytes() || record.end <= restoring.place ||
+        record.ended_index > restoring.place.index) {
         return copy.add(record);
     }
     const IoResult<fsm::Event> event = reader.read(record);
-    if (event) {
-        return copy.add(*event);
+    if (event || event.error() != lost_source_error()) {
+        return event ? copy.add(*event) : event.error();
     }
-    return event.error() == lost_source_error() ? copy.add(record) : event.error();
+    // Damage leaves a hole in place of this file, which another node fills with whole records.
+    return record.ended_index <= restoring.lost_index ? copy.add(record) : damage_error();
 }
 
 IoResult<void> copy_between(const EventReader& reader, const fsm::Cursor& after,
-                            const fsm::TimedCursor& last, fsm::Index erased_index, FileCopy& copy) {
+                            const fsm::TimedCursor& last, const Restoring& restoring,
+                            FileCopy& copy) {
     ChangeFile& file = reader.file;
     const int first = file.section_at(after);
     if (file.section_count() > 0 && after != file.after().place) {
@@ -97,29 +102,75 @@ IoResult<void> copy_between(const EventReader& reader, const fsm::Cursor& after,
             if (record.end <= after) {
                 copy.set_start_time(record.time_ns);
             } else if (record.end <= last.place) {
-                RAFT_RETURN_IF_FAILED(copy_record(reader, record, erased_index, copy));
+                RAFT_RETURN_IF_FAILED(copy_record(reader, record, restoring, copy));
             }
         }
     }
     return copy.finish(last);
 }
 
+// A file that must be rewritten before the files up to some place can go.
+struct Referrer {
+    FileSpan span;
+    fsm::Index needed_index = 0;  // the first source of this file and the later ones
+
+    bool can_do_without(const FileSpan& earlier, const fsm::Cursor& place) const {
+        return earlier.last.place <= place && earlier.last.place.index < needed_index;
+    }
+};
+
+// Returns them oldest first.
+std::vector<Referrer> referrers_after(const std::deque<FileSpan>& files, const fsm::Cursor& place) {
+    std::vector<Referrer> referrers;
+    fsm::Index needed_index = UINT64_MAX;
+    for (auto span = files.rbegin(); span != files.rend() && span->last.place > place; ++span) {
+        if (span->needs_sources_until(place.index)) {
+            needed_index = std::min(needed_index, span->first_source_index);
+            referrers.push_back({*span, needed_index});
+        }
+    }
+    std::ranges::reverse(referrers);
+    return referrers;
+}
+
+// Returns by how much erase_files_until() lets the files grow at most, before it has ended.
+std::int64_t peak_growth_bytes(const std::deque<FileSpan>& files, const fsm::Cursor& place) {
+    std::int64_t growth_bytes = 0;
+    std::int64_t peak_bytes = 0;
+    auto oldest = files.begin();
+    for (const Referrer& referrer : referrers_after(files, place)) {
+        for (; referrer.can_do_without(*oldest, place); ++oldest) {
+            growth_bytes -= static_cast<std::int64_t>(oldest->bytes);
+        }
+        growth_bytes += static_cast<std::int64_t>(referrer.span.omitted_bytes);
+        peak_bytes = std::max(peak_bytes, growth_bytes);
+    }
+    return peak_bytes;
+}
+
 }  // namespace
 
 void Archive::cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last,
-                  fsm::Index erased_index) {
+                  const Restoring& restoring) {
     ++progress_;
     FileCopy copy(options_.file, {after, span.after.time_ns});
     RecordIndex index;
     const IoResult<std::unique_ptr<ChangeFile>> file =
         ChangeFile::open(*options_.file.files, path_of(span));
     const IoResult<void> copied =
-        file ? copy_between({*this, **file, index}, after, last, erased_index, copy) : file.error();
+        file ? copy_between({*this, **file, index}, after, last, restoring, copy) : file.error();
     if (!copied) {
         spdlog::warn("the history is shorter: can't copy a part of {}: {}", path_of(span),
                      copied.error().message());
     }
-    if (after != span.after.place || (!copied && proves_loss(copied.error()))) {
+    const bool is_damaged = !copied && proves_loss(copied.error());
+    if (!copied && !is_damaged && after == span.after.place && last.place == span.last.place) {
+        for (const Span& each : copy.sealed) {  // the original stays, and overlaps them
+            remove_file(*options_.file.files, path_of(each));
+        }
+        return;
+    }
+    if (after != span.after.place || is_damaged) {
         remove(span);
     } else {  // the new file has replaced the old one, or the next start tries again
         unlist(span);
@@ -130,18 +181,46 @@ void Archive::cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCu
     }
 }
 
-// The later files go first, while the sources of their records are still there.
-void Archive::erase_files_until(const fsm::Cursor& place) {
-    std::vector<Span> affected;
-    std::copy_if(sealed_.rbegin(), sealed_.rend(), std::back_inserter(affected),
-                 [&](const Span& span) {
-                     return span.last.place > place &&
-                            (span.after.place < place || span.needs_sources_until(place.index));
-                 });
-    for (const Span& span : affected) {
-        if (span_after(span.after.place)) {  // otherwise it was damaged
-            cut(span, std::max(span.after.place, place), span.last, place.index);
+fsm::Cursor Archive::affordable_start(const fsm::Cursor& place) const {
+    // The disk's reserve has room for a file.
+    const std::uint64_t free_bytes =
+        std::max(allowance_.disk_bytes - std::min(allowance_.disk_bytes, bytes()),
+                 std::min(options_.file.file_bytes, bytes() / 2));
+    const auto is_too_costly = [&](const fsm::Cursor& start) {
+        return std::cmp_greater(peak_growth_bytes(sealed_, start), free_bytes);
+    };
+    if (!is_too_costly(place)) {
+        return place;
+    }
+    // The end of the last file always fits.
+    return std::ranges::partition_point(sealed_,
+                                        [&](const Span& span) {
+                                            return span.last.place <= place ||
+                                                   is_too_costly(span.last.place);
+                                        })
+        ->last.place;
+}
+
+// Each source goes as soon as no file needs it, which makes room for the next copy.
+void Archive::erase_files_until(fsm::Cursor place) {
+    if (newest_->footer().first_source_index() != 0) {
+        note_write(seal(newest_));
+    }
+    const Restoring restoring{affordable_start(place), oldest().place.index};
+    if (std::exchange(place, restoring.place) != restoring.place) {
+        gave_way_until_ = place;
+    }
+    for (const Referrer& referrer : referrers_after(sealed_, place)) {
+        while (!sealed_.empty() && referrer.can_do_without(sealed_.front(), place)) {
+            remove(Span(sealed_.front()));
         }
+        if (const Span& span = referrer.span; span_after(span.after.place)) {  // or it was damaged
+            cut(span, span.after.place, span.last, restoring);
+        }
+    }
+    if (const std::optional<Span> span = span_after(place);
+        span && span->after.place < place && span->file_id != newest_->id()) {
+        cut(*span, place, span->last, restoring);
     }
     while (!sealed_.empty() && sealed_.front().after.place < place) {
         remove(Span(sealed_.front()));
@@ -154,9 +233,7 @@ void Archive::erase_until(const fsm::Cursor& place) {
     if (filler_ && filler_->after().place < place) {
         filler_.reset();
     }
-    const fsm::Index source_index = newest_->footer().first_source_index();
-    if (newest_->after().place < std::min(place, end().place) ||
-        (source_index != 0 && source_index <= place.index)) {
+    if (newest_->after().place < std::min(place, end().place)) {
         note_write(seal(newest_));
     }
     const bool erases = !sealed_.empty() && sealed_.front().after.place < place;

@@ -110,7 +110,7 @@ IoResult<void> read_forward(ChangeFile& file, RecordIndex& index, const fsm::Cha
             const IoResult<bool> goes_on = use(record);
             RAFT_RETURN_IF_FAILED(goes_on);
             place = record.last_of_index ? fsm::Cursor{record.end.index} : record.end;
-            if (!*goes_on || (record.omits_ended_bytes && file.read_cost() >= cost_max)) {
+            if (!*goes_on || (record.omits_ended_bytes() && file.read_cost() >= cost_max)) {
                 return {};
             }
         }
@@ -255,7 +255,7 @@ IoResult<void> scan_file(const EventReader& reader, const fsm::Cursor& floor,
 // Appends the record in full. Returns the bytes that this has added to it.
 IoResult<std::size_t> append_in_full(const EventReader& reader, const Record& record,
                                      std::string& out) {
-    if (!record.omits_ended_bytes) {
+    if (!record.omits_ended_bytes()) {
         out += record.bytes;
         return 0;
     }

@@ -84,6 +84,10 @@ void Archive::retain(const Retention& retention) {
     if (filler_ && filler_->index_bytes() > allowance_.index_bytes) {
         note_write(seal(filler_));
     }
+    if (sealed_bytes_ + options_.file.file_bytes > options_.bytes_max ||
+        bytes() > allowance_.disk_bytes) {
+        save_newest();
+    }
     std::size_t expired_files = count_older_files(options_.keep_ns);
     for (std::uint64_t old = old_bytes(); !sealed_.empty();) {
         const bool is_too_much = sealed_bytes_ + options_.file.file_bytes > options_.bytes_max ||
@@ -107,6 +111,38 @@ void Archive::retain(const Retention& retention) {
     may_digest_ = retention.may_digest;
     if (may_digest_) {
         work_on_digest();
+    }
+}
+
+void Archive::save_newest() {
+    const std::uint64_t limit_bytes = std::min(options_.bytes_max, allowance_.disk_bytes);
+    if (limit_bytes < small_file_bytes || sealed_.empty()) {
+        return;
+    }
+    // Returns where the newest files that fit begin, and their bytes.
+    const auto newest_within = [&](std::uint64_t bytes_max, bool restores,
+                                   const fsm::Cursor& first) {
+        std::pair<fsm::Cursor, std::uint64_t> kept{newest_->after().place, 0};
+        std::uint64_t used = newest_->bytes() + (restores ? newest_->footer().omitted_bytes() : 0);
+        for (auto span = sealed_.rbegin(); span != sealed_.rend() && span->after.place >= first;
+             ++span) {
+            used += span->bytes + (restores ? span->omitted_bytes : 0);
+            if (used > bytes_max) {
+                break;
+            }
+            kept = {span->after.place, kept.second + span->bytes};
+        }
+        return kept;
+    };
+    const fsm::Cursor plain_start = newest_within(limit_bytes, false, {0}).first;
+    const fsm::Cursor readable_start = complete_from({plain_start}).place;
+    const fsm::Cursor complete = oldest_complete().place;
+    const fsm::Cursor start = newest_within(limit_bytes / 8 * 7, true, complete).first;
+    if (complete <= start && start < readable_start && start > sealed_.front().after.place &&
+        newest_within(limit_bytes, false, readable_start).second < limit_bytes / 4) {
+        erase_files_until(start);
+        gave_way_until_ = oldest().place;
+        floor_ = limit_bytes < allowance_.disk_bytes ? std::max(floor_, start) : floor_;
     }
 }
 
@@ -150,7 +186,7 @@ void Archive::cut_oldest(std::uint64_t bytes) {
             // The index shrinks in proportion to the records.
             if (section.offset() > bytes * footer.records_bytes() / span.bytes) {
                 const fsm::Cursor after = decode_place(section.after()).place;
-                return cut(span, after, span.last, after.index);
+                return cut(span, after, span.last, {after, span.after.place.index});
             }
         }
     }

@@ -2,8 +2,9 @@
 // their sources (record.h).
 //
 // A source must outlive the records that refer to it. So a record refers only to a near one. Its
-// file is then deleted no later than a file without referrers can be, and the size limit makes
-// only a small part of the history unreadable.
+// file is then deleted no later than a file without referrers can be, and the size limit makes at
+// most a quarter of the history unreadable. Records refer to earlier files only while that saves
+// more than this quarter. A forget then also rewrites little besides the values that it restores.
 #include <algorithm>
 #include <cstdlib>
 
@@ -16,18 +17,13 @@ namespace {
 // A smaller value is cheaper to write again than to look up.
 constexpr fsm::WorkLimit omitted_bytes_min(512, 1);
 // A forget may have to rewrite this much.
-constexpr std::uint64_t source_distance_bytes_max = std::uint64_t{1} << 30;
+constexpr std::uint64_t source_distance_bytes_max = std::uint64_t{512} << 20;
 
 }  // namespace
 
 void Archive::choose_sources(const fsm::TimedCursor& now) {
-    // The distance is lost at the far end of a full history, so it must be less than what the
-    // omissions save.
-    const bool saves_much = !sealed_.empty() && sealed_.back().file_id == sources_.file_id &&
-                            3 * sources_.large_ended_bytes >= sealed_.back().bytes;
     const std::uint64_t limit_bytes = std::min(options_.bytes_max, allowance_.disk_bytes);
-    std::uint64_t bytes_left =
-        std::min(limit_bytes / (saves_much ? 4 : 16), source_distance_bytes_max);
+    std::uint64_t bytes_left = std::min(limit_bytes / 4, source_distance_bytes_max);
     sources_ = {
         .file_id = newest_->id(), .after = newest_->after().place, .chosen_ns = now.time_ns};
     for (auto span = sealed_.rbegin();
@@ -39,27 +35,34 @@ void Archive::choose_sources(const fsm::TimedCursor& now) {
     }
 }
 
-bool Archive::may_omit_ended(const fsm::Event& event, const fsm::Cursor& oldest) {
-    const fsm::Value* const ended = event.ended();
-    // Until version 26 is in force, the last release must be able to read the files.
-    if (ended == nullptr || ended->bytes.size() < omitted_bytes_min.get() || !event.records_moves ||
-        event.only_adds_ttl()) {
-        return false;
-    }
+bool Archive::has_near_source(const fsm::Event& event, const fsm::Cursor& oldest) {
     if (sources_.file_id != newest_->id()) {
         choose_sources({fsm::Cursor::before(event), event.time_ns});
     }
-    sources_.large_ended_bytes += ended->bytes.size();
-    const bool may_use_earlier_files =
-        oldest <= sources_.after &&
-        std::abs(event.time_ns - sources_.chosen_ns) <= file_span_ns() / 2;
-    const fsm::Cursor after = may_use_earlier_files ? sources_.after : newest_->after().place;
-    // A store can begin with values at entry 1, which has no events.
-    return ended->index > std::max<fsm::Index>(after.index, 1) && ended->index < event.at_index;
+    return event.ended()->index > sources_.after.index && oldest <= sources_.after &&
+           std::abs(event.time_ns - sources_.chosen_ns) <= file_span_ns() / 2;
 }
 
-fsm::TimedCursor Archive::oldest_complete() const {
-    const fsm::TimedCursor first = oldest();
+std::uint32_t Archive::bytes_to_omit(const fsm::Event& event, const fsm::Cursor& oldest) {
+    constexpr std::size_t record_head_bytes = 50;
+    const fsm::Value* const ended = event.ended();
+    // Until version 26 is in force, the last release must be able to read the files. A store can
+    // begin with values at entry 1, which has no events.
+    const bool is_large = ended != nullptr && ended->bytes.size() >= omitted_bytes_min.get() &&
+                          event.records_moves && !event.only_adds_ttl() && ended->index > 1 &&
+                          ended->index < event.at_index;
+    const auto bytes = is_large ? static_cast<std::uint32_t>(ended->bytes.size()) : 0U;
+    const bool is_in_file = is_large && ended->index > newest_->after().place.index;
+    const bool is_near = is_large && !is_in_file && has_near_source(event, oldest);
+    const auto full_bytes = static_cast<std::int64_t>(
+        record_head_bytes + event.name.size() + event.value_bytes() - (is_in_file ? bytes : 0));
+    const auto range_bytes = static_cast<std::int64_t>(options_.file.file_bytes / 8);
+    gain_bytes_ = std::clamp(gain_bytes_ + (is_near ? 3 * std::int64_t{bytes} : 0) - full_bytes,
+                             -range_bytes, range_bytes);
+    return is_in_file || (is_near && gain_bytes_ > 0) ? bytes : 0;
+}
+
+fsm::TimedCursor Archive::complete_from(const fsm::TimedCursor& first) const {
     const Span newest = span_of(*newest_, 0);
     if (newest.needs_sources_until(first.place.index)) {
         return newest.last_referrer;

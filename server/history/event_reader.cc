@@ -42,14 +42,14 @@ IoResult<fsm::Bytes> read_ended_bytes(const EventReader& reader, const Record& r
         bytes = ended_bytes_in(reader, *span, record);
         place = span->after.place;
     }
-    return bytes;
+    return bytes && bytes->size() != record.omitted_bytes ? damage_error() : bytes;
 }
 
 }  // namespace
 
 IoResult<fsm::Event> EventReader::read(const Record& record, bool needs_ended_bytes) const {
     IoResult<fsm::Bytes> ended_bytes = fsm::Bytes();
-    if (record.omits_ended_bytes) {
+    if (record.omits_ended_bytes()) {
         ended_bytes = needs_ended_bytes ? read_ended_bytes(*this, record) : fsm::Bytes("");
         RAFT_RETURN_IF_FAILED(ended_bytes);
     }

@@ -15,9 +15,10 @@ struct FileSpan {
     std::uint64_t bytes = 0;
     std::uint64_t file_id = 0;  // for the cache
     bool is_digest = false;
-    // These two are as in HistoryFooter.
+    // These three are as in HistoryFooter.
     fsm::Index first_source_index = 0;
     fsm::TimedCursor last_referrer = {};
+    std::uint64_t omitted_bytes = 0;
 
     bool needs_sources_until(fsm::Index index) const {
         return first_source_index != 0 && first_source_index <= index;
@@ -32,7 +33,8 @@ inline FileSpan span_of(const ChangeFile& file, std::uint64_t bytes) {
                   .bytes = std::max(bytes, counted_bytes_min),
                   .file_id = file.id(),
                   .first_source_index = file.footer().first_source_index(),
-                  .last_referrer = decode_place(file.footer().last_referrer())};
+                  .last_referrer = decode_place(file.footer().last_referrer()),
+                  .omitted_bytes = file.footer().omitted_bytes()};
     for (const auto& section : file.footer().sections()) {
         span.earliest_ns = std::min(span.earliest_ns, section.earliest_ns());
     }

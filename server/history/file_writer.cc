@@ -81,7 +81,7 @@ void FileWriter::note(const Record& record) {
         }
         return;
     }
-    if (record.omits_ended_bytes) {
+    if (record.omits_ended_bytes()) {
         note_source(record);
     }
     // Copying first saves a second search for a new name. The next name reuses a needless copy.
@@ -109,6 +109,7 @@ void FileWriter::note_source(const Record& record) {
         footer_.set_first_source_index(first == 0 ? record.ended_index
                                                   : std::min(first, record.ended_index));
         encode_place({{record.end.index}, record.time_ns}, *footer_.mutable_last_referrer());
+        footer_.set_omitted_bytes(footer_.omitted_bytes() + record.omitted_bytes);
     }
 }
 

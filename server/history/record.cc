@@ -15,7 +15,7 @@ namespace {
 
 constexpr std::size_t crc_bytes = 4;
 constexpr std::size_t fixed_bytes = record_prefix_bytes + 9;
-constexpr std::size_t numbers_bytes_max = fixed_bytes + 21 * varint_bytes_max;
+constexpr std::size_t numbers_bytes_max = fixed_bytes + 22 * varint_bytes_max;
 constexpr unsigned kind_mask = 3;
 static_assert(static_cast<unsigned>(Record::Kind::side_effects) <= kind_mask);
 constexpr unsigned expired_flag = 4;
@@ -63,12 +63,13 @@ void append_with_body(const Record& head, std::size_t body_bytes, const PutBody&
     char* next = put_varint(head.end.index, begin + fixed_bytes);
     next = put_varint(head.ended_index, put_varint(head.end.position, next));
     next = put_text(head.name, put_text(head.by, next));
-    next = put_body(head.comment.empty() ? next : put_text(head.comment, next));
+    next = head.comment.empty() ? next : put_text(head.comment, next);
+    next = put_body(head.omits_ended_bytes() ? put_varint(head.omitted_bytes, next) : next);
     const auto bytes = static_cast<std::size_t>(next - begin);
     RAFT_ASSERT(offset + bytes <= out.size());
     raft::put_little_endian(begin + crc_bytes,
                             static_cast<std::uint32_t>(bytes - record_prefix_bytes) |
-                                (head.omits_ended_bytes ? omission_bit : 0));
+                                (head.omits_ended_bytes() ? omission_bit : 0));
     raft::put_little_endian(begin, raft::crc32c({begin + crc_bytes, bytes - crc_bytes}));
     out.resize(offset + bytes);
 }
@@ -119,7 +120,7 @@ void append_record(const Record& head, const fsm::Event& event, std::string& out
     const std::size_t lease_bytes =
         event.value.lease.or_empty().size() +
         (event.prev_value ? event.prev_value->lease.or_empty().size() : 0);
-    const bool omits = head.omits_ended_bytes;
+    const bool omits = head.omits_ended_bytes();
     const auto put_body = [&](char* next) {
         next = head.has_marks ? put_varint(marks_of(event), next) : next;
         if (head.has_move) {
@@ -132,7 +133,7 @@ void append_record(const Record& head, const fsm::Event& event, std::string& out
         return event.only_adds_ttl() ? put_varint(event.value.index, next) : next;
     };
     const std::size_t move_bytes = head.has_move ? event.attribution.detail_bytes() : 0;
-    const std::size_t value_bytes = event.value_bytes() - (omits ? event.ended()->bytes.size() : 0);
+    const std::size_t value_bytes = event.value_bytes() - head.omitted_bytes;
     append_with_body(head, value_bytes + lease_bytes + move_bytes, put_body, out);
 }
 
@@ -152,6 +153,7 @@ std::optional<Record> take_record(std::string_view& bytes) {
     }
     const std::string_view all = bytes.substr(0, record_bytes(bytes));
     const auto flags = static_cast<std::uint8_t>(all[record_prefix_bytes]);
+    const bool omits = (size_field_of(all) & omission_bit) != 0;
     VarintReader reader(all.substr(fixed_bytes));
     const Record record{
         .kind = static_cast<Record::Kind>(flags & kind_mask),
@@ -166,7 +168,7 @@ std::optional<Record> take_record(std::string_view& bytes) {
         .records_moves = (flags & records_moves_flag) != 0,
         .has_marks = (flags & marks_flag) != 0,
         .has_move = (flags & move_flag) != 0,
-        .omits_ended_bytes = (size_field_of(all) & omission_bit) != 0,
+        .omitted_bytes = omits ? static_cast<std::uint32_t>(reader.number()) : 0,
         .body = reader.rest(),
         .bytes = all};
     if (raft::get_little_endian<std::uint32_t>(all.data()) != raft::crc32c(all.substr(crc_bytes)) ||
@@ -174,9 +176,9 @@ std::optional<Record> take_record(std::string_view& bytes) {
         record.is_event() != (record.end.position > 0)) {
         return std::nullopt;
     }
-    if (record.omits_ended_bytes &&
-        (!record.is_event() || record.kind == Record::Kind::created || record.ended_index == 0 ||
-         record.ended_index >= record.end.index)) {
+    if (omits && (!record.omits_ended_bytes() || !record.is_event() ||
+                  record.kind == Record::Kind::created || record.ended_index == 0 ||
+                  record.ended_index >= record.end.index)) {
         return std::nullopt;
     }
     bytes.remove_prefix(all.size());
@@ -184,7 +186,7 @@ std::optional<Record> take_record(std::string_view& bytes) {
 }
 
 std::optional<fsm::Event> event_of(const Record& record, fsm::Bytes ended_bytes) {
-    if ((record.omits_ended_bytes && !ended_bytes) ||
+    if ((record.omits_ended_bytes() && !ended_bytes) ||
         record.by.size() > fsm::token_name_bytes_max || record.by.starts_with('\0') ||
         (!record.comment.empty() && !fsm::is_valid_comment(record.comment))) {
         return std::nullopt;
@@ -216,7 +218,7 @@ std::optional<fsm::Event> event_of(const Record& record, fsm::Bytes ended_bytes)
             }
         }
     }
-    if (record.omits_ended_bytes) {
+    if (record.omits_ended_bytes()) {
         (event.prev_value ? *event.prev_value : event.value).bytes = std::move(ended_bytes);
     }
     return set_marks(marks, event) && reader.is_complete() && reader.rest().empty()

@@ -2,7 +2,7 @@
 // the messages between nodes and continuous backups all have the same bytes. Plain functions, for
 // any thread.
 //
-//   crc:4 size:4 flags:1 time_ns:8 index position ended_index by name comment? body
+//   crc:4 size:4 flags:1 time_ns:8 index position ended_index by name comment? omitted_bytes? body
 //
 // Sizes after a colon are little-endian numbers of so many bytes. `size` counts what follows it,
 // and the CRC32C covers `size` too. The other numbers are varints, and texts have their size in
@@ -14,9 +14,9 @@
 // move. Another flag is set in all events since version 26. `marks` has those of both values.
 // An update that only adds a TTL ends with the index that the value keeps.
 //
-// Since version 26, the highest bit of `size` says that the bytes of the ended value are omitted.
-// Its *source* has them: the last record that wrote this name in the entry `ended_index`. Only the
-// files of an archive have such records.
+// Since version 26, the highest bit of `size` says that the bytes of the ended value are omitted,
+// and that their number is present. The value's *source* has them: the last record that wrote this
+// name in the entry `ended_index`. Only the files of an archive have such records.
 #pragma once
 
 #include <cstdint>
@@ -48,12 +48,13 @@ struct Record {
     bool records_moves = false;  // as in fsm::Event
     bool has_marks = false;
     bool has_move = false;
-    bool omits_ended_bytes = false;
+    std::uint32_t omitted_bytes = 0;  // the size of the ended value; 0: the record has that value
     // These members are set only in records that were read.
     std::string_view body = {};   // for side effects, a serialized SideEffects
     std::string_view bytes = {};  // all of it
 
     bool is_event() const { return kind != Kind::side_effects; }
+    bool omits_ended_bytes() const { return omitted_bytes != 0; }
     // Returns by how much the record changes the number of values.
     int created() const { return kind == Kind::created ? 1 : kind == Kind::deleted ? -1 : 0; }
 };

@@ -101,6 +101,16 @@ def first_frames(sent):
     return sent[:end]
 
 
+def write_across_files(cluster):
+    """The history's record of the deletion refers to the value in the previous file."""
+    client = cluster.leader().client()
+    assert client.put("across files", "first" * 400).status == 201
+    cluster.wait_caught_up()
+    for node in cluster.nodes:
+        node.take_snapshot()
+    assert client.request("DELETE", "/v1/values/across%20files").status == 200
+
+
 def write_values(client):
     assert client.put("text", "hello").status == 201
     assert client.put("binary", bytes(range(256))).status == 201
@@ -267,6 +277,7 @@ def main():
             node.start()
         cluster.wait_ready()
         cluster.wait_for_etcd()
+        write_across_files(cluster)
         write_values(cluster.leader().client())
         limited = write_with_tokens(cluster, arguments.directory)
         revisions = write_with_etcd(cluster.leader(), b"/snapshot/")

@@ -194,13 +194,13 @@ def test_old_changes_share_a_tenth_of_the_disk_and_give_way_silently(make_cluste
         quiet, *busy = (create(cluster, name) for name in ("quiet", "red", "blue"))
         quiet.write("k", "old")
         for store in busy:
-            for _ in range(150):
+            for _ in range(300):
                 store.write("k", "x" * 100_000)
         eventually(lambda: history_mebibytes() > 55, "the changes of a day may take more than a tenth")
         sleep_until(2 * DAY)
         eventually(lambda: history_mebibytes() <= 40, "the old changes take a tenth")
         assert history_mebibytes() > 30
-        for _ in range(20):
+        for _ in range(40):
             busy[0].write("k", "y" * 100_000)
         free = os.statvfs(disk.path)
         with open(disk.filler, "wb") as filler:

@@ -78,6 +78,8 @@ def check_omitted_values(node):
     """The files have each of these values once."""
     updates = node.client().request("GET", "/v1/changes?prefix=padding").json["changes"][1:-1]
     assert [change["prev_value"]["value"] for change in reversed(updates)] == [f"{number:1000}" for number in range(63)]
+    deletion = node.client().request("GET", "/v1/changes?prefix=across").json["changes"][0]
+    assert deletion["prev_value"]["value"] == "first" * 400
 
 
 def check_stores(cluster, version):

@@ -68,7 +68,8 @@ class LargeValues {
         apply(fsm::test::command_of(operations, 0), 1'000'000);
     }
     void retain() {
-        archive->retain({.utc_ns = machine_.utc_ns(), .erased_index = erased_index});
+        archive->retain(
+            {.utc_ns = machine_.utc_ns(), .erased_index = erased_index, .allowance = allowance});
         archive->expire(machine_.utc_ns());
     }
 
@@ -116,6 +117,9 @@ class LargeValues {
             }
         }
     }
+    std::uint64_t readable_changes() const {
+        return archive->end().place.index - archive->oldest_readable().place.index;
+    }
     std::int64_t utc_ns() const { return machine_.utc_ns(); }
 
     raft::test::MemoryFileSystem files;
@@ -123,6 +127,7 @@ class LargeValues {
     std::unique_ptr<Archive> archive;
     std::vector<fsm::Event> events;
     fsm::Index erased_index = 0;
+    Allowance allowance;
 
  private:
     std::string next_value() {
@@ -210,18 +215,131 @@ TEST_CASE("history sources: the time limit deletes no change early, and no value
 
 TEST_CASE("history sources: a full history reaches at least as far as with two copies") {
     constexpr std::uint64_t bytes_max = 600'000;
-    for (const std::uint64_t names : {1U, 15U, 30U, 200U}) {
+    // Every `period`th write goes to one of a few names, and the others to one of 200.
+    for (const auto& [names, period] :
+         {std::pair(1U, 1U), {15U, 1U}, {30U, 1U}, {200U, 1U}, {2U, 20U}, {4U, 6U}, {8U, 2U}}) {
         CAPTURE(names);
+        CAPTURE(period);
         LargeValues past(86'400 * second_ns, bytes_max);
-        for (std::uint64_t number = 0; number < 500; ++number) {
-            past.put(number % names);
+        LargeValues twice(86'400 * second_ns, bytes_max, fsm::moves_version - 1);
+        for (std::uint64_t number = 0; number < 700; ++number) {
+            const std::uint64_t name =
+                number % period == 0 ? number / period % names : 1000 + number % 200;
+            past.put(name);
+            twice.put(name);
         }
-        const std::uint64_t changes =
-            past.archive->end().place.index - past.archive->oldest_readable().place.index;
         CHECK(past.archive->status().bytes <= bytes_max);
-        CHECK(changes * LargeValues::value_bytes > bytes_max / 10 * (names <= 30 ? 7 : 4));
+        const std::uint64_t file_changes = 6;  // the two histories delete files at other times
+        CHECK(past.readable_changes() + file_changes >=
+              twice.readable_changes() * (names <= 30 && period == 1 ? 3 : 2) / 2);
         past.check_readable();
     }
+}
+
+TEST_CASE("history sources: after a limit has fallen, the newest changes stay readable") {
+    constexpr std::uint64_t lower_bytes = 200'000;
+    for (const int way : {0, 1, 2}) {
+        CAPTURE(way);
+        LargeValues past(86'400 * second_ns, 2'000'000);
+        for (std::uint64_t number = 0; number < 600; ++number) {
+            past.put(number % 150);
+        }
+        REQUIRE(past.archive->status().bytes < 700 * LargeValues::value_bytes);
+        if (way == 0) {
+            past.options.bytes_max = lower_bytes;
+            past.restart();
+        }
+        for (std::uint64_t bytes = way == 2 ? 1'200'000 : lower_bytes; bytes >= lower_bytes;
+             bytes -= 20'000) {
+            past.allowance.disk_bytes = way == 0 ? UINT64_MAX : bytes;
+            past.retain();
+            REQUIRE(past.readable_changes() * 2 * LargeValues::value_bytes > lower_bytes / 3);
+        }
+        CHECK(past.archive->status().bytes <= lower_bytes);
+        past.check_readable();
+    }
+}
+
+TEST_CASE("history sources: a forget on a nearly full disk needs only the space of a few files") {
+    for (const bool is_in_turn : {true, false}) {
+        CAPTURE(is_in_turn);
+        LargeValues past;
+        std::mt19937_64 random(1);
+        for (std::uint64_t number = 0; number < 420; ++number) {
+            past.put(is_in_turn || number < 200 ? number % 200 : random() % 200);
+        }
+        past.restart();
+        past.allowance.disk_bytes = past.archive->status().bytes + 3 * past.options.file.file_bytes;
+        past.files.set_capacity_bytes(past.allowance.disk_bytes + 30'000);
+        past.erased_index = 202;
+        past.retain();
+        CHECK(past.archive->status().refused_writes == 0);
+        past.check_erased([&](const auto& event) { return event.at_index <= past.erased_index; });
+        CHECK(past.readable_changes() >= (is_in_turn ? 220 : 10));
+        past.check_readable();
+    }
+}
+
+TEST_CASE("history sources: a forget rewrites no file for a few old values") {
+    LargeValues past;
+    for (std::uint64_t number = 0; number < 300; ++number) {
+        past.put(number < 30 ? number : number % 10 == 0 ? number / 10 : 1000 + number);
+    }
+    past.restart();
+    const FileSpan later = past.archive->span_after({100}).value();
+    past.erased_index = 35;
+    past.retain();
+    CHECK(past.archive->span_after({100}).value().file_id == later.file_id);
+    CHECK(past.readable_changes() == 267);
+}
+
+TEST_CASE("history sources: a forget that a power failure interrupts ends after the start") {
+    bool was_interrupted = true;
+    for (std::uint64_t operation = 1; was_interrupted; operation += 3) {
+        CAPTURE(operation);
+        LargeValues past;
+        for (std::uint64_t number = 0; number < 70; ++number) {
+            past.put(number % 25);
+        }
+        past.restart();
+        const std::uint64_t last_operation = past.files.operations() + operation;
+        past.files.power_off_at(last_operation);
+        past.erased_index = 40;
+        past.retain();
+        was_interrupted = past.files.operations() >= last_operation;
+        past.archive.reset();
+        past.files.crash(raft::test::MemoryFileSystem::Crash::tear, operation);
+        past.restart();
+        past.retain();
+        past.check_erased([&](const auto& event) { return event.at_index <= past.erased_index; });
+        REQUIRE(past.archive->oldest_readable().place == fsm::Cursor{past.erased_index});
+        past.check_readable();
+    }
+}
+
+TEST_CASE("history sources: a forget that finds a source damaged asks for a copy") {
+    LargeValues past;
+    LargeValues peer;
+    for (std::uint64_t number = 0; number < 90; ++number) {
+        past.put(number % 30);
+        peer.put(number % 30);
+    }
+    past.restart();
+    past.files.damage(past.files.paths().at(1), 3'000);
+    past.erased_index = 32;
+    past.retain();
+    for (int part = 0; part < 9 && past.archive->status().missing_after; ++part) {
+        const ArchiveStatus status = past.archive->status();
+        server::v1::HistoryPart copy;
+        fsm::Cursor after = status.missing_after.value_or(fsm::Cursor());
+        for (; after < status.oldest.place; after = decode_place(copy.last()).place) {
+            REQUIRE(read_part(*peer.archive, after, status.oldest.place, SIZE_MAX, copy) ==
+                    Progress::done);
+            REQUIRE(past.archive->fill(copy, status.oldest.place));
+        }
+    }
+    CHECK(past.archive->oldest_readable().place == fsm::Cursor{32});
+    past.check_readable();
 }
 
 TEST_CASE(
