@@ -210,6 +210,11 @@ def to_undo(job: Job) -> None:
     job.stored = job.under(job.folder)
 
 
+def to_forget(job: Job) -> None:
+    job.index = overwritten(job)
+    job.stored = {value.name: value.value for value in job.admin.list(job.root)}
+
+
 def to_write(job: Job) -> None:
     job.values = job.draw.settings(job.size)
     job.stored = job.under(job.folder)

@@ -41,10 +41,14 @@ class SmallCalls:
         self.process.communicate()
 
 
-def one_round(store, load, seconds):
-    """Calls per second, and the microseconds of CPU time per call of the nodes and of the load."""
+def one_round(store, load, seconds, settle_seconds=0):
+    """Calls per second, and the microseconds of CPU time per call of the nodes and of the load.
+
+    The CPU time includes the nodes' work in `settle_seconds` after the last response.
+    """
     port, pids = store.ports()[0], store.pids()
     nodes_us, load_us, began = scheduled(pids)[0], scheduled([load.pid])[0], time.monotonic()
     calls = load.run(port, seconds)
     took = time.monotonic() - began
+    time.sleep(settle_seconds)
     return calls / took, (scheduled(pids)[0] - nodes_us) / calls, (scheduled([load.pid])[0] - load_us) / calls

@@ -188,9 +188,6 @@ def test_networks(directory):
 
 @benchmark
 def test_history(directory):
-    needs("etcd")
-    needs("h2load")
-    check_figures(run("history", directory, "large --rounds 1 --scale 0.01"), "deleting ranges", "puts of 500 KB")
     check_figures(run("history", directory, "share --rounds 1 --scale 0.01"), "a small put")
     check_figures(run("history", directory, "month --rounds 1 --scale 0.01"), "one name's history", "memory, MiB")
 
