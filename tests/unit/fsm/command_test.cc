@@ -179,10 +179,13 @@ TEST_CASE("command: encoding into room that is there allocates nothing") {
     const char* const room = out.data();
     fsm::encode_set("a", std::string(200, 'v'), 5, true, out, {std::string(255, 'k'), ~0U});
     CHECK(out.data() == room);
-    // Without room it makes what it needs, at once.
+    // Without room it makes what it needs at once, also for the sender.
     std::string exact;
     fsm::encode_set("a", std::string(200, 'v'), 5, true, exact, {std::string(255, 'k'), ~0U});
-    CHECK(exact.capacity() == exact.size());
+    CHECK(exact.capacity() <= exact.size() + fsm::command_envelope_bytes);
+    const char* const first_room = exact.data();
+    fsm::append_sender(~fsm::TokenId{0}, exact);
+    CHECK(exact.data() == first_room);
 }
 
 TEST_CASE("command: encoding appends") {

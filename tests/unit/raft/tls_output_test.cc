@@ -101,6 +101,8 @@ TEST_CASE("tls output: all bytes arrive, with partial sends, a slow reader and k
         std::size_t written = 0;
         std::size_t offered = 0;  // a write that would block is repeated with at least these bytes
         std::size_t blocked_count = 0;
+        // With any kind of output, OpenSSL fails at a second update during a blocked write.
+        std::size_t offered_at_update = 0;
         for (int step = 0; written < text.size(); ++step) {
             REQUIRE(step < 100'000);
             if (offered == written) {
@@ -118,8 +120,9 @@ TEST_CASE("tls output: all bytes arrive, with partial sends, a slow reader and k
                 blocked_count += pair.error ? 1 : 0;
             }
             REQUIRE(written <= offered);
-            if (version == TLS1_3_VERSION && random() % 20 == 0) {
+            if (version == TLS1_3_VERSION && written > offered_at_update && random() % 20 == 0) {
                 pair.update_keys();
+                offered_at_update = offered;
             }
             if (random() % 12 == 0) {
                 REQUIRE(pair.receive() == SSL_ERROR_WANT_READ);

@@ -203,7 +203,7 @@ TEST_CASE("client: what commands ask") {
          "PUT /v1/raw/a|Content-Type: application/octet-stream|If-Match: *|x"},
         {{"delete", "a"}, "DELETE /v1/values/a"},
         {{"delete", "a", "--index", "4"}, "DELETE /v1/values/a|If-Match: \"4\""},
-        {{"list"}, "GET /v1/values?limit=100"},
+        {{"list"}, "GET /v1/values?limit=1000"},
         {{"list", "a&b=+", "--limit", "5", "--keys-only"},
          "GET /v1/values?prefix=a%26b%3D%2B&limit=5&keys_only=true"},
         {{"list", "--limit", "5000", "--keys-only"}, "GET /v1/values?limit=1000&keys_only=true"},
