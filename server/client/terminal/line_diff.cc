@@ -177,8 +177,8 @@ bool is_hard_to_see(char32_t code_point) {
 std::string visible_text(std::string_view text, bool doubles_backslashes) {
     std::string shown;
     while (!text.empty()) {
-        const std::size_t plain = server::plain_ascii_prefix(text);
-        if (plain > 0 && !doubles_backslashes) {
+        const std::size_t plain = doubles_backslashes ? 0 : server::plain_ascii_prefix(text);
+        if (plain > 0) {
             shown += text.substr(0, plain);
             text.remove_prefix(plain);
             continue;

@@ -378,8 +378,8 @@ class AiohttpIo:
             async with _within(exchange.deadline):
                 response = await (await self._open_session()).get(address, headers=headers, **options)
                 if response.status == 200:
-                    self._streams.add(lines := _Body(response))
-                    return lines
+                    self._streams.add(body := _Body(response))
+                    return body
                 async with response:
                     raise error_of(response.status, await response.read())
         except _FAILURES as error:
