@@ -92,7 +92,8 @@ async function confirm(page, action) {
   await page.waitForFunction((action) => {
     const dialogs = document.querySelectorAll("dialog");
     Array.from(dialogs[1]?.querySelectorAll("button") ?? []).find((button) => action.test(button.textContent))?.click();
-    return document.querySelector(".toast")?.textContent;
+    // The message of the previous run survives a reload.
+    return dialogs.length === 0 && document.querySelector(".toast")?.textContent;
   }, action);
 }
 
