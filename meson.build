@@ -4,7 +4,6 @@ project(
   license: 'Apache-2.0',
   meson_version: '>=1.0',
   default_options: [
-    'cpp_std=c++20',
     'buildtype=release',
     'warning_level=3',
     'b_ndebug=false',
@@ -19,13 +18,13 @@ project(
 )
 
 compiler = meson.get_compiler('cpp')
-if compiler.get_id() == 'gcc' and compiler.version().version_compare('<13')
-  error(
-    'GCC ' + compiler.version() + ' miscompiles coroutines (co_await in a condition corrupts the frame; '
-    + 'aggregates and capturing lambdas in an expression with co_await are destroyed twice). '
-    + 'Use Clang 19 (CXX=clang++-19 meson setup build) or GCC 14, or newer.',
-  )
+# Debian has no GCC 16, so a bare system and the packages for other architectures use Clang with Debian's libstdc++.
+if compiler.version().version_compare(compiler.get_id() == 'gcc' ? '<16' : '<22')
+  error('Cairn needs GCC 16 or Clang 22, or newer; found ' + compiler.get_id() + ' ' + compiler.version() + '. Set CXX.')
 endif
+
+# The option cpp_std of Meson 1.0 ends at C++20.
+add_project_arguments('-std=c++23', language: 'cpp')
 
 add_project_arguments(
   compiler.get_supported_arguments(

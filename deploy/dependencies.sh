@@ -15,7 +15,7 @@ compiler_meets() {
     local -a command
     read -ra command <<<"$1"
     printf '#include <%s>\n#if !(%s)\n#error\n#endif\n' "$3" "$2" |
-        "${command[@]}" ${BOOST_ROOT:+"-I$BOOST_ROOT" "-I$BOOST_ROOT/include"} -std=c++20 -E -x c++ - >/dev/null 2>&1
+        "${command[@]}" ${BOOST_ROOT:+"-I$BOOST_ROOT" "-I$BOOST_ROOT/include"} -std=c++23 -E -x c++ - >/dev/null 2>&1
 }
 
 # Prints $CXX, or else the first compiler in PATH that is recent enough. Fails if there is none.
@@ -28,9 +28,9 @@ find_compiler() {
     fi
     IFS=: read -ra directories <<<"$PATH"
     for directory in "${directories[@]}"; do
-        for path in "$directory"/{clang++-19,clang++,clang++-[2-9][0-9],g++,g++-[1-9][0-9]}; do
+        for path in "$directory"/{g++,g++-[1-9][0-9],clang++,clang++-[2-9][0-9]}; do
             if [ -x "$path" ] && [ "$(command -v "${path##*/}")" -ef "$path" ] &&
-                compiler_meets "${path##*/}" '(__clang_major__ >= 19 || __GNUC__ >= 14) && _GLIBCXX_RELEASE >= 12' version; then
+                compiler_meets "${path##*/}" '(__GNUC__ >= 16 || __clang_major__ >= 22) && _GLIBCXX_RELEASE >= 12' version; then
                 echo "${path##*/}"
                 return
             fi
@@ -69,7 +69,7 @@ find_browser() {
 # The following functions print a line for each thing that is missing or too old. meson.build has the same versions.
 missing_to_compile() {
     local compiler program library header version
-    compiler=$(find_compiler) || echo "${CXX:+the compiler in CXX, }${CXX:-Clang 19 or GCC 14, or newer, with libstdc++ 12 or newer}"
+    compiler=$(find_compiler) || echo "${CXX:+the compiler in CXX, }${CXX:-GCC 16 or Clang 22, or newer, with libstdc++ 12 or newer}"
     version=$(meson --version 2>/dev/null) && [[ $version != 0.* ]] || echo 'Meson 1.0 or newer'
     python3 -c 'import sys; sys.exit(sys.version_info < (3, 9))' >/dev/null 2>&1 || echo 'Python 3.9 or newer'
     for program in ninja pkg-config protoc; do
@@ -100,8 +100,8 @@ missing_to_test() {
 # Without Node.js, Cairn is built without its dashboard.
 missing_for_dashboard() {
     local version
-    version=$(node --version 2>/dev/null) && [[ $version =~ ^v([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 18 ] && has npm ||
-        echo 'Node.js 18 or newer, with npm'
+    version=$(node --version 2>/dev/null) && [[ $version =~ ^v([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 26 ] && has npm ||
+        echo 'Node.js 26 or newer, with npm'
 }
 
 # Puts the conda environment into PATH, if deploy/install-packages has made it. The system's compiler and libraries come

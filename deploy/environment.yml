@@ -25,7 +25,7 @@ dependencies:
   - meson
   - ninja
   - pkg-config
-  - nodejs
+  - nodejs=26
   # The README's examples and the quick tests.
   - curl
   - etcd

@@ -67,10 +67,10 @@ jobs:
 
   gcc:
     runs-on: ubuntu-24.04
-    container: 'debian:13'
+    container: 'gcc:16'
     timeout-minutes: 60
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates g++
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare-tests
       - run: CXX=g++ tests/run --require-tools --cluster

@@ -35,7 +35,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # the version comes from the tag
-      - run: git config --global --add safe.directory "$PWD"
+      - uses: ./.github/actions/prepare-tests
       - name: Ignore other tags of this commit, such as that of a release candidate
         run: git tag --points-at HEAD | grep -vxF "$GITHUB_REF_NAME" | xargs -r git tag --delete
       - name: Build the files, with a dashboard that links to the site on GitHub Pages

@@ -19,7 +19,7 @@ import tempfile
 import join_tests
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-CLANGD = "clangd-19"
+CLANGD = "clangd-22"
 INCLUDE = re.compile(r'^#include "(.+)"', re.MULTILINE)
 PROBLEM = re.compile(r"^E\[[\d:.]+\] (\[[\w.-]+\]) Line (\d+): (.*)$", re.MULTILINE)
 FILES_MAX = 48  # up to which small units are joined, so that a large library still uses several cores

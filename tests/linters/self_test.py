@@ -67,7 +67,7 @@ def make_tree(tree, packages):
     for path in COPIED:
         shutil.copy(os.path.join(ROOT, path), os.path.join(tree, path))
     subprocess.run(["git", "init", "--quiet"], cwd=tree, check=True)
-    subprocess.run(["meson", "setup", "build", "-Dcpp_std=c++20"], cwd=tree, env={**os.environ, "CXX": "clang++-19"},
+    subprocess.run(["meson", "setup", "build", "-Dcpp_args=-std=c++23"], cwd=tree, env={**os.environ, "CXX": "clang++-22"},
                    stdout=subprocess.DEVNULL, check=True)
     os.makedirs(os.path.join(tree, "build", "tests"))
     os.symlink(packages, os.path.join(tree, "build", "tests", "linters"))

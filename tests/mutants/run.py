@@ -20,7 +20,7 @@ test isn't counted as found: a fault that doesn't fit, doesn't compile, or a pro
 --sim-seconds  when it begins no other seed (180)
 --test-seconds how long one test program may take (240)
 --resume       takes over from DIR what an earlier run has found, for faults and files that are the same
-CXX            the compiler: that of `build`, or clang++-19, through ccache if there is one, unless this says another
+CXX            the compiler: that of `build`, or clang++-22, through ccache if there is one, unless this says another
 
 Ends with a line "N passed, N failed"; a fault that was found has passed.
 """
@@ -157,7 +157,7 @@ def compiler():
     """The compiler and the linker of Meson's environment."""
     chosen = os.environ.get("CXX")
     if not chosen:
-        chosen = "clang++-19"
+        chosen = "clang++-22"
         try:
             with open(os.path.join(ROOT, "build", "meson-info", "intro-compilers.json"), encoding="utf-8") as file:
                 chosen = " ".join(json.load(file)["host"]["cpp"]["exelist"])
@@ -166,8 +166,8 @@ def compiler():
         if "ccache" not in chosen and shutil.which("ccache"):
             chosen = "ccache " + chosen
     environment = {**os.environ, "CXX": chosen}
-    if "clang" in chosen and "CXX_LD" not in environment and shutil.which("ld.lld-19"):
-        environment["CXX_LD"] = "lld-19"
+    if "clang" in chosen and "CXX_LD" not in environment and shutil.which("ld.lld-22"):
+        environment["CXX_LD"] = "lld-22"
     return environment
 
 

@@ -15,7 +15,7 @@ RECORD = 'echo "${0##*/} $*" >>"$HOME/calls"\n'
 TOOLS = {"clang++": "cat >/dev/null", "ninja": RECORD, "pkg-config": "", "protoc": "",
          "meson": f'{RECORD}echo 1.5.0; [ "$1" != setup ] || [ "$2" = --wipe ] || {{ mkdir "$2"; touch "$2/build.ninja"; }}',
          "python3": '[ "$2" = 1280 ] && echo "${SPLIT_JOBS:-2}" || echo "${WHOLE_JOBS:-2}"',
-         "node": "echo v22.1.0", "npm": "", "curl": "", "jq": ""}
+         "node": "echo v26.1.0", "npm": "", "curl": "", "jq": ""}
 # Each installs the tools, which wait in $HOME/packages.
 APT = {"dpkg-query": "", "apt-get": f'{RECORD}cp "$HOME"/packages/* "${{0%/*}}"'}
 CONDA = f'{RECORD}while [ "$1" != --prefix ]; do shift; done; mkdir "$2" && cp -r "$HOME/packages" "$2/bin"'
@@ -60,11 +60,11 @@ def test_tools_that_are_there_need_no_package_manager(directory):
 
 def test_apt_comes_before_conda(directory):
     _, calls = Machine(directory, {**APT, "micromamba": CONDA}, user_id=0).run("install-packages", "build")
-    assert "satisfy --no-install-recommends clang-19" in calls and "micromamba" not in calls, calls
+    assert "satisfy --no-install-recommends clang-22" in calls and "micromamba" not in calls, calls
 
 
 def test_conda_is_used_once_without_a_usable_apt(directory):
-    too_old = {**APT, "apt-get": "echo E: no clang-19; exit 100"}
+    too_old = {**APT, "apt-get": "echo E: no clang-22; exit 100"}
     for number, (programs, user_id) in enumerate((({"micromamba": CONDA}, 1000), ({**APT, "conda": CONDA}, 1000),
                                                   ({**APT, "sudo": "exit 1", "mamba": CONDA}, 1000),
                                                   ({**too_old, "micromamba": CONDA}, 0))):
@@ -87,7 +87,7 @@ def test_one_message_names_all_that_is_missing(directory):
     programs = {**TOOLS, "meson": "echo 0.61.2", "pkg-config": '[ "$2" != spdlog ]', "clang++": "! grep -q __clang_major__"}
     text, _ = Machine(directory, programs).run("install-packages", "build", status=1)
     listed = [line for line in text.splitlines() if line.startswith("  - ")]
-    for missing in ("Clang 19", "Meson 1.0", "spdlog"):
+    for missing in ("GCC 16 or Clang 22", "Meson 1.0", "spdlog"):
         assert any(missing in line for line in listed), text
     assert not any("protobuf" in line for line in listed) and text.count("install-packages:") == 1, text
     assert "micromamba" in text and "--program" in text, text
@@ -95,7 +95,7 @@ def test_one_message_names_all_that_is_missing(directory):
 
 def test_a_missing_dashboard_does_not_stop_the_build(directory):
     text, _ = Machine(directory, {**TOOLS, "node": "echo v12.22.9"}).run("install-packages", "build")
-    assert "Node.js 18" in text, text
+    assert "Node.js 26" in text, text
 
 
 def test_the_environment_replaces_only_what_it_must(directory):

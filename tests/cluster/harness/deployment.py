@@ -73,7 +73,7 @@ def skip_with_shared_libraries():
 
 def make_package(directory, *options, compressor="none"):
     skip_with_shared_libraries()
-    needs("dpkg-deb", "llvm-strip-19")
+    needs("dpkg-deb", "llvm-strip-22")
     made = subprocess.run([os.path.join(DEPLOY, "package"), "--program", harness.binary, "--output", directory, *options],
                           stdout=subprocess.PIPE, text=True, check=True,
                           env=harness.clean_environment(DPKG_DEB_COMPRESSOR_TYPE=compressor)).stdout

@@ -149,7 +149,7 @@ print(run.play_in_parts(options))"""
 
 @harness.long
 def test_compiled_tests(directory):
-    needs("clang++-19")
+    needs("clang++-22")
     source = write(directory, "cases.cc", """
 #define DOCTEST_CONFIG_IMPLEMENT_WITH_MAIN
 #include <doctest/doctest.h>
@@ -160,7 +160,7 @@ TEST_CASE("hangs") { for (;;) pause(); }
 TEST_CASE("crashes") { abort(); }
 TEST_CASE("fails") { CHECK(false); }
 TEST_CASE("passes, too") {}""")
-    subprocess.run(["clang++-19", source, "-o", f"{directory}/cases"], check=True)
+    subprocess.run(["clang++-22", source, "-o", f"{directory}/cases"], check=True)
     code = f"""
 import run_compiled
 run_compiled.LIMIT_SECONDS = 2
