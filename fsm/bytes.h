@@ -30,7 +30,7 @@ class Bytes {
     Bytes(std::nullptr_t) {}
     // Copies them, at most 4 GiB.
     explicit Bytes(std::string_view bytes)
-        : block_(new(::operator new(sizeof(Block) + bytes.size()))
+        : block_(new (::operator new(sizeof(Block) + bytes.size()))
                      Block{1, static_cast<std::uint32_t>(bytes.size())}) {
         bytes.copy(reinterpret_cast<char*>(block_ + 1), bytes.size());
     }

@@ -104,7 +104,7 @@ std::uint64_t client_key_hash(const Idempotency& idempotency) {
     const std::string_view key = idempotency.key;
     std::uint64_t hash = 0;
     const bool is_derived =
-        key.find(' ') != std::string_view::npos &&
+        key.contains(' ') &&
         std::from_chars(key.data(), key.data() + key.size(), hash).ec == std::errc();
     return is_derived ? hash : siphash({0, idempotency.fingerprint}, key);
 }

@@ -84,24 +84,21 @@ class PosixFile final : public File {
     }
 
     IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) override {
-        out.resize(size);
-        std::size_t filled = 0;
-        while (filled < size) {
-            const ssize_t count = uninterrupted([&] {
-                return ::pread(descriptor_.get(), out.data() + filled, size - filled,
-                               static_cast<off_t>(offset + filled));
-            });
-            if (count < 0) {
-                out.clear();
-                return last_error();
+        IoResult<void> result;
+        out.clear();
+        out.resize_and_overwrite(size, [&](char* data, std::size_t /*capacity*/) {
+            std::size_t filled = 0;
+            for (ssize_t count = 1; count > 0 && filled < size;) {
+                count = uninterrupted([&] {
+                    return ::pread(descriptor_.get(), data + filled, size - filled,
+                                   static_cast<off_t>(offset + filled));
+                });
+                result = count < 0 ? last_error() : IoResult<void>();
+                filled = count < 0 ? 0 : filled + static_cast<std::size_t>(count);
             }
-            if (count == 0) {
-                break;
-            }
-            filled += static_cast<std::size_t>(count);
-        }
-        out.resize(filled);
-        return {};
+            return filled;
+        });
+        return result;
     }
 
     IoResult<void> sync() override {

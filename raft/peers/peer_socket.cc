@@ -67,7 +67,7 @@ void tune_peer_socket(boost::asio::ip::tcp::socket& socket, int round_trip_ms) {
 }
 
 std::string address_text(const std::string& host, std::uint16_t port) {
-    const bool is_ipv6 = host.find(':') != std::string::npos;
+    const bool is_ipv6 = host.contains(':');
     return (is_ipv6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
 }
 

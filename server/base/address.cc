@@ -16,8 +16,7 @@ std::optional<std::string> canonical_ip(int family, std::string_view text) {
     unsigned char bytes[sizeof(in6_addr)];
     char out[INET6_ADDRSTRLEN];
     // inet_pton stops at a NUL.
-    if (text.find('\0') != std::string_view::npos ||
-        inet_pton(family, std::string(text).c_str(), bytes) != 1 ||
+    if (text.contains('\0') || inet_pton(family, std::string(text).c_str(), bytes) != 1 ||
         inet_ntop(family, bytes, out, sizeof out) == nullptr) {
         return std::nullopt;
     }
@@ -69,7 +68,7 @@ Expected<std::uint16_t> parse_port(std::string_view text, PortZero port_zero) {
 }  // namespace
 
 std::string Address::text() const {
-    const bool ipv6 = host.find(':') != std::string::npos;
+    const bool ipv6 = host.contains(':');
     return (ipv6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
 }
 
@@ -90,7 +89,7 @@ Expected<std::string> parse_host(std::string_view text) {
     if (text.empty()) {
         return parse_error("the host is missing");
     }
-    const int family = text.find(':') != std::string_view::npos ? AF_INET6 : AF_INET;
+    const int family = text.contains(':') ? AF_INET6 : AF_INET;
     if (std::optional<std::string> ip = canonical_ip(family, text)) {
         return *std::move(ip);
     }
@@ -107,7 +106,7 @@ Expected<Address> parse_address(std::string_view text, PortZero port_zero) {
     std::string_view host;
     std::string_view rest;  // from the colon before the port on
     const bool bracketed = text.starts_with('[');
-    if (text.find("://") != std::string_view::npos) {
+    if (text.contains("://")) {
         return parse_error(in_quotes(text) +
                            " is not HOST:PORT; give one address, without a scheme");
     }
@@ -118,7 +117,7 @@ Expected<Address> parse_address(std::string_view text, PortZero port_zero) {
         }
         host = text.substr(1, end - 1);
         rest = text.substr(end + 1);
-        if (host.find(':') == std::string_view::npos) {
+        if (!host.contains(':')) {
             return parse_error(in_quotes(host) + " is not an IPv6 address");
         }
     } else {

@@ -43,18 +43,14 @@ template <class... Parts>
 [[gnu::always_inline]] inline void append_all(std::string& out, const Parts&... parts) {
     std::array<char, 256> buffer;
     const std::size_t bytes_max = (append_detail::bytes_max(parts) + ...);
+    if (bytes_max <= buffer.size()) {
+        out.append(buffer.data(), write_parts(buffer.data(), parts...) - buffer.data());
+        return;
+    }
     const std::size_t before = out.size();
-    const bool is_long = bytes_max > buffer.size();
-    if (is_long) {
-        out.resize(before + bytes_max);
-    }
-    char* const begin = is_long ? out.data() + before : buffer.data();
-    const auto bytes = static_cast<std::size_t>(write_parts(begin, parts...) - begin);
-    if (is_long) {
-        out.resize(before + bytes);
-    } else {
-        out.append(begin, bytes);
-    }
+    out.resize_and_overwrite(before + bytes_max, [&](char* data, std::size_t /*size*/) {
+        return write_parts(data + before, parts...) - data;
+    });
 }
 
 }  // namespace cairn::server

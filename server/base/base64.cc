@@ -6,11 +6,14 @@ namespace cairn::server {
 
 void append_base64(std::string_view bytes, std::string& out) {
     const std::size_t start = out.size();
-    out.resize(start + (bytes.size() + 2) / 3 * 4);
+    const std::size_t end = start + (bytes.size() + 2) / 3 * 4;
     // OpenSSL ends the text with a NUL, which lands on the string's own.
-    EVP_EncodeBlock(reinterpret_cast<unsigned char*>(out.data() + start),
-                    reinterpret_cast<const unsigned char*>(bytes.data()),
-                    static_cast<int>(bytes.size()));
+    out.resize_and_overwrite(end, [&](char* data, std::size_t /*size*/) {
+        EVP_EncodeBlock(reinterpret_cast<unsigned char*>(data + start),
+                        reinterpret_cast<const unsigned char*>(bytes.data()),
+                        static_cast<int>(bytes.size()));
+        return end;
+    });
 }
 
 // OpenSSL skips white space at both ends, and reads '=' as zero bits wherever it is.

@@ -18,7 +18,7 @@ std::string_view launch_variable(const char* name) {
 std::string system_unit_of_process() {
     std::ifstream cgroups("/proc/self/cgroup");
     for (std::string line; std::getline(cgroups, line);) {
-        if (line.ends_with(".service") && line.find("/system.slice/") != std::string::npos) {
+        if (line.ends_with(".service") && line.contains("/system.slice/")) {
             return line.substr(line.rfind('/') + 1);
         }
     }
@@ -29,7 +29,7 @@ std::string system_unit_of_process() {
 bool has_pid_file_of_deploy_up() {
     std::ifstream arguments("/proc/self/cmdline");
     for (std::string word; std::getline(arguments, word, '\0');) {
-        if (word.ends_with("/data") && word.find("/node-") != std::string::npos) {
+        if (word.ends_with("/data") && word.contains("/node-")) {
             pid_t pid = 0;
             std::ifstream(word.substr(0, word.rfind('/')) + "/pid") >> pid;
             return pid == ::getpid();

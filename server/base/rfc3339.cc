@@ -13,7 +13,7 @@ namespace {
 // These remove what they have read from the front of `text`.
 
 bool take_one_of(std::string_view& text, std::string_view letters) {
-    const bool is_there = !text.empty() && letters.find(text.front()) != std::string_view::npos;
+    const bool is_there = !text.empty() && letters.contains(text.front());
     text.remove_prefix(is_there ? 1 : 0);
     return is_there;
 }

@@ -99,8 +99,7 @@ bool is_token_text(std::string_view text) {
 }
 
 bool is_jwt_text(std::string_view text) {
-    return text.starts_with("eyJ") && std::ranges::count(text, '.') == 2 &&
-           text.find('~') == std::string_view::npos &&
+    return text.starts_with("eyJ") && std::ranges::count(text, '.') == 2 && !text.contains('~') &&
            std::ranges::all_of(text, is_token_character);
 }
 

@@ -46,14 +46,8 @@ bool set_marks(std::uint64_t bits, fsm::Event& event) {
     return marks_of(event) == bits;
 }
 
-// `put_body` writes at most `body_bytes` besides numbers, and returns their end.
-template <class PutBody>
-void append_with_body(const Record& head, std::size_t body_bytes, const PutBody& put_body,
-                      std::string& out) {
-    const std::size_t offset = out.size();
-    out.resize(offset + numbers_bytes_max + head.by.size() + head.name.size() +
-               head.comment.size() + body_bytes);
-    char* const begin = out.data() + offset;
+// Returns the size of the record.
+std::size_t put_record(const Record& head, const auto& put_body, char* begin) {
     begin[record_prefix_bytes] = static_cast<char>(
         static_cast<unsigned>(head.kind) | (head.expired ? expired_flag : 0) |
         (head.last_of_index ? last_flag : 0) | (head.comment.empty() ? 0 : comment_flag) |
@@ -66,12 +60,24 @@ void append_with_body(const Record& head, std::size_t body_bytes, const PutBody&
     next = head.comment.empty() ? next : put_text(head.comment, next);
     next = put_body(head.omits_ended_bytes() ? put_varint(head.omitted_bytes, next) : next);
     const auto bytes = static_cast<std::size_t>(next - begin);
-    RAFT_ASSERT(offset + bytes <= out.size());
     raft::put_little_endian(begin + crc_bytes,
                             static_cast<std::uint32_t>(bytes - record_prefix_bytes) |
                                 (head.omits_ended_bytes() ? omission_bit : 0));
     raft::put_little_endian(begin, raft::crc32c({begin + crc_bytes, bytes - crc_bytes}));
-    out.resize(offset + bytes);
+    return bytes;
+}
+
+// `put_body` writes at most `body_bytes` besides numbers, and returns their end.
+void append_with_body(const Record& head, std::size_t body_bytes, const auto& put_body,
+                      std::string& out) {
+    const std::size_t offset = out.size();
+    const std::size_t bytes_max =
+        numbers_bytes_max + head.by.size() + head.name.size() + head.comment.size() + body_bytes;
+    out.resize_and_overwrite(offset + bytes_max, [&](char* data, std::size_t /*size*/) {
+        const std::size_t bytes = put_record(head, put_body, data + offset);
+        RAFT_ASSERT(bytes <= bytes_max);
+        return offset + bytes;
+    });
 }
 
 char* put_value(const fsm::Value& value, bool omits_bytes, char* out) {

@@ -114,7 +114,7 @@ Expected<> read_issuer_table(const toml::node& node, const std::filesystem::path
     for (const auto& [key, value] : *node.as_table()) {
         RAFT_RETURN_IF_FAILED(read_issuer_key(key.str(), value, folder, issuer));
     }
-    if (issuer.url.empty() || issuer.url.find('?') != std::string::npos) {
+    if (issuer.url.empty() || issuer.url.contains('?')) {
         return Error::invalid("url is required, and can't have a query");
     }
     if (issuer.audience.empty() && issuer.client_id.empty()) {

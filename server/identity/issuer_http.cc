@@ -16,7 +16,7 @@ Expected<IssuerUrl> parse_issuer_url(std::string_view text) {
     const std::size_t target_at = std::min(text.find_first_of("/?", host_at), text.size());
     const std::string host(text.substr(host_at, target_at - host_at));
     const bool has_tls = text.starts_with("https://");
-    const bool has_port = host.find(':') != std::string::npos && !host.ends_with(']');
+    const bool has_port = host.contains(':') && !host.ends_with(']');
     const std::string usual_port = has_tls ? ":443" : ":80";
     const Expected<Address> address =
         parse_address(has_port ? host : host + usual_port, PortZero::refused);

@@ -162,7 +162,7 @@ std::string only_value_of(const fsm::Claims& claims, const std::string& name) {
 }
 
 bool has_form_of_email(std::string_view name) {
-    return name.find('@') != std::string_view::npos && name.find(':') == std::string_view::npos;
+    return name.contains('@') && !name.contains(':');
 }
 
 // A subject never gets a name that the naming claim could give to somebody else.

@@ -255,7 +255,7 @@ void ArgumentSorter::note_unexpected(const std::string& word) {
     }
     const std::string fault = "unexpected argument " + in_quotes(name);
     // After a command that has its quotes, an unknown option is meant for cairn.
-    if (script_ && (!is_option_word(word) || script_->find(' ') == std::string::npos)) {
+    if (script_ && (!is_option_word(word) || !script_->contains(' '))) {
         note_fault(fault + "; a command with arguments needs quotes, as in --exec 'echo hi'");
     } else {
         note_fault(fault, is_option_word(name) ? nearest_option(*command_, name) : "");

@@ -19,7 +19,7 @@ std::optional<Problem> new_password_fault(const std::string& password, const std
                    : std::optional(invalid("hashedPassword must be the base64 of a bcrypt hash "
                                            "with a cost of at most 14."));
     }
-    if (password.empty() || password.find('\0') != std::string::npos) {
+    if (password.empty() || password.contains('\0')) {
         return invalid(
             "The password is empty or has a NUL byte. For a user without a password, use "
             "--no-password.");

@@ -33,8 +33,7 @@ std::set<std::string> known_variables(const CLI::App& program) {
 
 // Kubernetes sets these in every pod, for each Service whose name begins with "cairn".
 bool is_service_link(const std::string& name) {
-    return name.ends_with("_PORT") || name.find("_PORT_") != std::string::npos ||
-           name.ends_with("_SERVICE_HOST");
+    return name.ends_with("_PORT") || name.contains("_PORT_") || name.ends_with("_SERVICE_HOST");
 }
 
 // Returns their names, cut to the length that a message shows.
@@ -110,7 +109,7 @@ std::string variable_text(const Environment& environment, const std::string& nam
 
 std::string variable_of(const CLI::Option& option) {
     std::string name = environment_name(option.get_single_name());
-    return option.get_description().find("[" + name) == std::string::npos ? std::string() : name;
+    return !option.get_description().contains("[" + name) ? std::string() : name;
 }
 
 void set_option(CLI::Option& option, const std::vector<std::string>& texts,

@@ -24,20 +24,20 @@ Expected<std::string> parse_allowed_host(std::string_view text) {
     const bool bracketed = text.size() > 2 && text.starts_with('[') && text.ends_with(']');
     const std::string_view inner = bracketed ? text.substr(1, text.size() - 2) : text;
     Expected<std::string> host = parse_host(inner);
-    if (!host || (bracketed && host->find(':') == std::string::npos)) {
+    if (!host || (bracketed && !host->contains(':'))) {
         return parse_error(in_quotes(text) + " is not a host name or IP address without a port");
     }
     if (host->ends_with('.')) {
         host->pop_back();
     }
-    const bool ipv6 = host->find(':') != std::string::npos;
+    const bool ipv6 = host->contains(':');
     return Expected<std::string>(ipv6 ? "[" + *host + "]" : *host);
 }
 
 // SCHEME://HOST[:PORT] as RFC 6454 serializes it: lower case, without the scheme's own port.
 Expected<std::string> parse_allowed_origin(std::string_view text) {
     const Expected<Endpoint> endpoint = parse_endpoint(text);
-    if (!endpoint || text.find("://") == std::string_view::npos || text.ends_with('/')) {
+    if (!endpoint || !text.contains("://") || text.ends_with('/')) {
         return parse_error(in_quotes(text) + " is not an origin such as https://example.com:8443");
     }
     std::string origin = endpoint->url();

@@ -428,8 +428,7 @@ Expected<std::string> issue_client(const CertsOptions& options) {
     if (!options.hosts.empty()) {
         return Error::invalid("HOST and --client: give only one");
     }
-    if (name.size() > common_name_bytes_max || !fsm::valid_name(name) ||
-        name.find('/') != std::string::npos) {
+    if (name.size() > common_name_bytes_max || !fsm::valid_name(name) || name.contains('/')) {
         return Error::invalid(
             "--client: " + in_quotes(name) +
             " is not a valid name; use 1 to 64 bytes of UTF-8 without slashes and "

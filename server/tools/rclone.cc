@@ -166,8 +166,7 @@ Expected<> Rclone::run(std::vector<std::string> words, std::uint64_t extra_s, in
     }
     for (std::string line; !is_probe && std::getline(messages.lines, line);) {
         // Debug messages quote the environment.
-        if (line.find("DEBUG :") == std::string::npos &&
-            line.find(R"("level":"debug")") == std::string::npos) {
+        if (!line.contains("DEBUG :") && !line.contains(R"("level":"debug")")) {
             std::fprintf(stderr, "%s\n", hide_remote_options(line).c_str());
         }
     }

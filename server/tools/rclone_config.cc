@@ -110,8 +110,8 @@ std::optional<std::vector<std::string>> RcloneConfig::prepare() {
     const std::optional<std::string> text =
         can_replace_config(path_) ? std::nullopt : read_config(path_);
     // A path that leaves the folder would lead elsewhere from the copy.
-    if (!text || text->find("RCLONE_CONFIG_DIR}/..") != std::string::npos ||
-        text->find("RCLONE_CONFIG_DIR/..") != std::string::npos) {
+    if (!text || text->contains("RCLONE_CONFIG_DIR}/..") ||
+        text->contains("RCLONE_CONFIG_DIR/..")) {
         directory_.reset();
         return std::nullopt;
     }
@@ -138,7 +138,7 @@ void RcloneConfig::check_unsaved() {
         return;
     }
     const std::string text = read_config(copy_path_).value_or(original_);
-    const bool is_encrypted = text.find("RCLONE_ENCRYPT_V") != std::string::npos;
+    const bool is_encrypted = text.contains("RCLONE_ENCRYPT_V");
     if (is_encrypted
             ? text != original_
             : !std::ranges::includes(refresh_tokens_in(original_), refresh_tokens_in(text))) {

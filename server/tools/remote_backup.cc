@@ -69,8 +69,7 @@ std::string no_backup_text(const FileSizes& listing) {
 bool is_remote_path(const std::string& path) {
     std::error_code unknown;  // a path that can't be examined doesn't count as a local one
     // Options can follow the remote's name after a comma, and they can contain slashes.
-    return path.find(':') != std::string::npos && path[path.find_first_of(":,/")] != '/' &&
-           !path.starts_with('-') &&
+    return path.contains(':') && path[path.find_first_of(":,/")] != '/' && !path.starts_with('-') &&
            !std::filesystem::exists(std::filesystem::symlink_status(path, unknown));
 }
 

@@ -103,8 +103,8 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
         client.keyed && !client.last && !client.used_key.empty() && client.random.chance(500);
     const std::string key = client.misuses_key ? client.used_key
                             : client.keyed     ? "key-" + std::to_string(world_.store()) + "-" +
-                                                 std::to_string(history_.size())
-                                           : std::string();
+                                                     std::to_string(history_.size())
+                                               : std::string();
     const fsm::Idempotency idempotency{key, client.misuses_key ? history_.size() + 2 : 1};
     client.key = key;
     client.command.clear();

@@ -10,7 +10,7 @@
 namespace cairn::client {
 
 void add_parameter(std::string_view name, std::string_view value, std::string& target) {
-    target += target.find('?') == std::string::npos ? '?' : '&';
+    target += target.contains('?') ? '&' : '?';
     target += name;
     target += '=';
     server::percent_encode_path(value, target);

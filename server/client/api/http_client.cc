@@ -314,8 +314,7 @@ void add_store(const std::string& store, HttpQuestion& question) {
     if (store == fsm::default_store_name) {
         question.headers.emplace_back("Cairn-Store", store);
     } else if (!store.empty()) {
-        question.target +=
-            (question.target.find('?') == std::string::npos ? "?store=" : "&store=") + store;
+        question.target += (question.target.contains('?') ? "&store=" : "?store=") + store;
     }
 }
 

@@ -81,7 +81,7 @@ void EtcdSource::call(const std::string& path, const google::protobuf::Message& 
     }
     const std::string message =
         reply.status == 200 ? "" : string_of(parse_json(reply.body), "message");
-    if (message.find("user name is empty") != std::string::npos) {
+    if (message.contains("user name is empty")) {
         throw failure("etcd needs a user; set ETCDCTL_USER=NAME:PASSWORD");
     }
     if (!message.empty()) {

@@ -482,8 +482,7 @@ class StoreMover {
 
 int move_store(const std::string& name, Session& source, Session& target, bool is_forced) {
     // Switching to the target's context must not turn a printed deletion against the target.
-    if (source.connection.context.empty() &&
-        source.connection.words.find(" --endpoint ") == std::string::npos) {
+    if (source.connection.context.empty() && !source.connection.words.contains(" --endpoint ")) {
         source.connection.words += " --endpoint " + source.connection.endpoints.front().text();
     }
     return StoreMover(name, source, target, is_forced).run();

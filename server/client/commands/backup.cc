@@ -48,8 +48,8 @@ bool is_within(const std::string& remote, const std::string& directory) {
                 "")
             .string();
     };
-    return !remote.empty() && remote.find(':') == std::string::npos &&
-           !resolved(directory).empty() && resolved(remote).starts_with(resolved(directory));
+    return !remote.empty() && !remote.contains(':') && !resolved(directory).empty() &&
+           resolved(remote).starts_with(resolved(directory));
 }
 
 // A path that was meant for a remote would get an unencrypted copy on this machine.

@@ -173,7 +173,7 @@ class Walk {
                 }
             }
         }
-        if (kind.find('|') == std::string::npos) {
+        if (!kind.contains('|')) {
             return;
         }
         for (const std::string& choice : CLI::detail::split(kind, '|')) {

@@ -16,8 +16,7 @@ std::string names_text(const Json& values) {
     for (const Json& value : values) {
         const std::string name = name_of(value);
         // A script must not take one name for two, or for a shorter one.
-        const bool is_one_line =
-            name.find('\n') == std::string::npos && name.find('\0') == std::string::npos;
+        const bool is_one_line = !name.contains('\n') && !name.contains('\0');
         text += (is_one_line && !is_terminal() ? name : server::printable(name)) + "\n";
     }
     return text;

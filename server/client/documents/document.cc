@@ -23,7 +23,7 @@ void mention_odd_space(std::string_view text, DocumentError& error) {
         }
         text.remove_prefix(std::min(content.size() + 1, text.size()));
     }
-    if (error.text.find("(U+") == std::string::npos) {
+    if (!error.text.contains("(U+")) {
         error.text += mention;
     }
 }
@@ -140,7 +140,7 @@ std::optional<DocumentError> parse_document(Syntax syntax, std::string_view text
     if (const std::size_t end = std::min(fsm::valid_utf8_prefix(text), text.find('\0'));
         end < text.size()) {
         return DocumentError{line_at(text, end),
-                             text.find('\0') != std::string_view::npos
+                             text.contains('\0')
                                  ? "this is not UTF-8 text, but binary or UTF-16 without a byte "
                                    "order mark; save the file as UTF-8"
                                  : "this is not UTF-8 text; save the file as UTF-8"};

@@ -89,11 +89,9 @@ bool can_stay_plain(const std::string& text, bool is_in_brackets) {
             text.starts_with("./") || text.starts_with("<%")) &&
            !has_implicit_type(text) && !boost::iequals(text, "y") && !boost::iequals(text, "n") &&
            // Ruby reads 1,000 as a number.
-           (text.find(',') == std::string::npos ||
-            text.find_first_not_of("0123456789_,.") != std::string::npos) &&
+           (!text.contains(',') || text.find_first_not_of("0123456789_,.") != std::string::npos) &&
            has_only_printable(text) && !first_odd_space(text) && !text.ends_with(' ') &&
-           !text.ends_with(':') && text.find(": ") == std::string::npos &&
-           text.find(" #") == std::string::npos &&
+           !text.ends_with(':') && !text.contains(": ") && !text.contains(" #") &&
            (!is_in_brackets || text.find_first_of(",[]{}:?") == std::string::npos);
 }
 
@@ -105,10 +103,10 @@ NodeStyle scalar_style(Syntax syntax, const DocumentNode& node, bool is_in_brack
         return NodeStyle::plain;
     }
     // Escaped quotes would break the code in a placeholder of Rails.
-    const bool has_code = was_plain && node.text.find("<%") != std::string::npos &&
-                          !can_stay_plain(node.text, is_in_brackets);
+    const bool has_code =
+        was_plain && node.text.contains("<%") && !can_stay_plain(node.text, is_in_brackets);
     if ((node.style == NodeStyle::single_quoted || has_code) && has_only_printable(node.text) &&
-        node.text.find('\'') == std::string::npos) {
+        !node.text.contains('\'')) {
         return NodeStyle::single_quoted;
     }
     const bool is_plain = syntax == Syntax::yaml &&
@@ -200,8 +198,7 @@ class YamlWriter {
 bool has_only_printable(std::string_view text, std::string_view allowed) {
     while (!text.empty()) {
         const fsm::DecodedCharacter next = fsm::decode_utf8(text);
-        if (!is_printable_character(next.code_point) &&
-            allowed.find(text.front()) == std::string_view::npos) {
+        if (!is_printable_character(next.code_point) && !allowed.contains(text.front())) {
             return false;
         }
         text.remove_prefix(next.size_bytes);

@@ -70,8 +70,7 @@ class JsonDocumentReader {
             cause = "remove the comma before the closing bracket";
         }
         // The grammar of JSON allows any number, and half of a surrogate pair.
-        const bool may_be_valid =
-            error.id == number_overflow || cause.find("surrogate") != std::string_view::npos;
+        const bool may_be_valid = error.id == number_overflow || cause.contains("surrogate");
         error_ = {line_at(text_, std::min(position, text_.size()) - 1), server::printable(cause),
                   !may_be_valid};
         return false;

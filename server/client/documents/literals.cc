@@ -34,7 +34,7 @@ std::string with_yaml_spelling(std::string text) {
         text.find_first_not_of("+-.0123456789eE") == std::string::npos &&
         nlohmann::json::accept(text)) {
         text.insert(exponent + 1, text.find_first_of("+-", exponent) == exponent + 1 ? "" : "+");
-        text.insert(exponent, text.find('.') == std::string::npos ? ".0" : "");
+        text.insert(exponent, text.contains('.') ? "" : ".0");
     }
     return text;
 }

@@ -142,8 +142,7 @@ const DocumentNode& read_setting(std::string_view bytes, Document& owner, bool a
 std::string flat_setting(std::string_view bytes) {
     const std::string_view text = setting_text(bytes);
     const bool has_mark = text.starts_with("\ufeff");
-    if ((has_mark || text.find('/') != std::string_view::npos) &&
-        text.find('[') != std::string_view::npos) {
+    if ((has_mark || text.contains('/')) && text.contains('[')) {
         Document owner;
         const DocumentNode* const list = parse_list_value(bytes, owner);
         if (list != nullptr && (has_mark || !nlohmann::json::accept(text))) {

@@ -65,8 +65,7 @@ bool is_switch_or_percentage(std::string_view bytes) {
 }  // namespace
 
 bool may_break_flag(std::string_view name, std::string_view bytes) {
-    const bool is_flag = name.starts_with(server::default_flag_folder) ||
-                         name.find("-flags/") != std::string_view::npos;
+    const bool is_flag = name.starts_with(server::default_flag_folder) || name.contains("-flags/");
     return is_flag && !is_switch_or_percentage(bytes);
 }
 

@@ -144,7 +144,7 @@ std::string without_quoted_value(std::string_view cause) {
         return fmt::format("{}: the number{}", cause.substr(0, number),
                            cause.substr(cause.rfind('\'') + 1));
     }
-    const bool has_escape = cause.find(": unknown escape sequence") != std::string_view::npos;
+    const bool has_escape = cause.contains(": unknown escape sequence");
     return std::string(has_escape ? cause.substr(0, cause.find(" '")) : cause);
 }
 
@@ -159,7 +159,7 @@ std::optional<DocumentError> parse_toml_document(std::string_view text, Document
         const std::string_view cause = parsed.error().description();
         return DocumentError{parsed.error().source().begin.line,
                              server::printable(without_quoted_value(cause)),
-                             cause.find(" exceed") == std::string_view::npos};
+                             !cause.contains(" exceed")};
     }
     if (document == nullptr) {
         return std::nullopt;

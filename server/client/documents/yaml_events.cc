@@ -66,7 +66,7 @@ std::size_t yaml_offset(std::string_view text, const yaml_mark_t& mark) {
 bool may_be_newer_yaml(const yaml_parser_t& parser, std::string_view message,
                        std::string_view text) {
     const auto has = [](std::string_view whole, std::string_view part) {
-        return whole.find(part) != std::string_view::npos;
+        return whole.contains(part);
     };
     const std::string_view before = text.substr(0, yaml_offset(text, parser.problem_mark));
     const std::string_view rest =
@@ -124,7 +124,7 @@ DocumentError yaml_error(const yaml_parser_t& parser, std::string_view text) {
                 "target/classes, or " +
                 error.text;
         }
-    } else if (text.find("<%") != std::string_view::npos) {
+    } else if (text.contains("<%")) {
         error.text += "; the file may be a template with <% … %>, which needs erb first";
     }
     return error;

@@ -51,9 +51,8 @@ class SecretFinder {
                    bool hides_keys) {
         constexpr std::size_t compared_max = 100;
         const auto overlaps = [&node](std::string_view secret) {
-            return secret.find(node.text) != std::string_view::npos ||
-                   node.text.find(secret) != std::string::npos ||
-                   secret.find('\\') != std::string_view::npos;
+            return secret.contains(node.text) || node.text.contains(secret) ||
+                   secret.contains('\\');
         };
         if (node.is_scalar() && !node.text.empty()) {
             ++uses_[&node];

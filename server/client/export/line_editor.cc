@@ -48,7 +48,7 @@ std::optional<std::string> with_placeholders(const std::string& name, const std:
     if (wanted.size() == wanted.count("$") || (known.empty() && !allows_any)) {
         return std::nullopt;
     }
-    if (wanted.contains("$") || old.find("\\$") != std::string_view::npos ||
+    if (wanted.contains("$") || old.contains("\\$") ||
         value.find_first_of("\\\"`\r\n") != std::string::npos) {
         throw Failure(server::in_quotes(name) +
                       " has a placeholder, and also text that needs other quotes; make this change "
@@ -75,9 +75,7 @@ void require_agreement(bool agree, const std::string& name) {
 // `old` is the text that the result replaces. Only placeholders of that text are expanded.
 std::string env_value(const std::string& name, const std::string& value, std::string_view old,
                       bool has_returns, EnvQuoting quoting) {
-    const auto has = [&value](std::string_view part) {
-        return value.find(part) != std::string::npos;
-    };
+    const auto has = [&value](std::string_view part) { return value.contains(part); };
     const auto is_safe = [](unsigned char letter) {
         return std::isalnum(letter) != 0 ||
                std::string_view("_-./:@,+%=").find(static_cast<char>(letter)) !=
@@ -95,8 +93,7 @@ std::string env_value(const std::string& name, const std::string& value, std::st
     // The reader skips a byte order mark at the start of a line, and Compose keeps the carriage
     // returns of a file from Windows.
     const bool needs_one_line = has("\n\ufeff") || (has_returns && has("\n"));
-    const bool escapes_lines =
-        needs_one_line || (old.starts_with('"') && old.find("\\n") != std::string_view::npos);
+    const bool escapes_lines = needs_one_line || (old.starts_with('"') && old.contains("\\n"));
     // Parsers disagree about two backslashes in single quotes, and about \$ in double quotes.
     const bool prefers_double =
         (has("\\\\") || (old.starts_with('"') && !has("\"") && !has("\\"))) && !has("$") &&
@@ -161,10 +158,9 @@ void update_line(const ParsedFile& file, const Entry& entry, const std::string& 
         edits.replace(span.begin, span.end,
                       (start.ends_with(':') ? " " : "") +
                           env_value(entry.name, value, old, file.has_returns(), quoting));
-    } else if (start.find('\\') == std::string_view::npos
+    } else if (!start.contains('\\')
                    ? fsm::is_valid_utf8(start) && start != entry.name
-                   : start.ends_with('=') && !entry.name.ends_with('=') &&
-                         start.find('\n') == std::string_view::npos) {
+                   : start.ends_with('=') && !entry.name.ends_with('=') && !start.contains('\n')) {
         edits.replace(span.begin, span.end, property_text(entry.name, value, false));
     } else {  // the name has no separator, or its end is in doubt
         edits.replace(entry.name_offset, span.end, assignment(file, entry.name, value, quoting));

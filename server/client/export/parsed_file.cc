@@ -28,7 +28,7 @@ ParsedFile::ParsedFile(std::string path, std::string bytes, std::optional<Format
     } else if (append_from_utf16(bytes_, encoding_, decoded_) != 0) {
         throw Failure(report.source() + " has invalid UTF-16");
     }
-    if (decoded_.find('\0') != std::string::npos) {
+    if (decoded_.contains('\0')) {
         throw Failure(
             report.source() +
             " is not a text file, or is UTF-16 without a byte order mark; save it as UTF-8");
@@ -37,7 +37,7 @@ ParsedFile::ParsedFile(std::string path, std::string bytes, std::optional<Format
         mark_bytes_ += byte_order_mark.size();
     }
     text_ = decoded_.substr(mark_bytes_);
-    has_returns_ = text_.find('\r') != std::string::npos;
+    has_returns_ = text_.contains('\r');
     bool is_after_return = false;
     importing::unify_line_ends(text_, is_after_return);
     spool_ = Spool(text_);

@@ -63,7 +63,7 @@ bool meets_slashed_key(const DocumentNode& table, std::string_view rest) {
     const std::size_t slash = rest.find('/');
     return slash != std::string_view::npos &&
            std::ranges::any_of(table.members, [&](const Member& member) {
-               return member.key.find('/') != std::string::npos ||
+               return member.key.contains('/') ||
                       (member.key == rest.substr(0, slash) &&
                        meets_slashed_key(*member.node, rest.substr(slash + 1)));
            });

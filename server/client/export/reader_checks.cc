@@ -44,8 +44,8 @@ bool is_compose_file(const std::string& path, const Values& values) {
         return name.starts_with("services/") &&
                (key == "image" || key == "build" || key.starts_with("build/"));
     };
-    return file.find("compose.") != std::string::npos ||
-           file.find("compose-") != std::string::npos || std::ranges::any_of(values, is_service);
+    return file.contains("compose.") || file.contains("compose-") ||
+           std::ranges::any_of(values, is_service);
 }
 
 }  // namespace
@@ -93,8 +93,7 @@ void check_closing_quotes(const ParsedFile& before, const ParsedFile& result,
             const bool is_new = !old.contains({entry.name, text});
             // Even in a file for Compose, no line of a value may become a variable.
             const bool is_misread =
-                text.find('\n') != std::string_view::npos ||
-                (!options.quotes_for_compose && text.find(quote) != std::string_view::npos);
+                text.contains('\n') || (!options.quotes_for_compose && text.contains(quote));
             if (unclosed != nullptr && is_misread && (is_new || is_unclosed_new)) {
                 throw Failure(
                     "nothing was written, because python-dotenv would misread " +
@@ -111,8 +110,8 @@ void check_closing_quotes(const ParsedFile& before, const ParsedFile& result,
 
 void check_property_keys(const ParsedFile& before, const Values& added,
                          const TextOptions& options) {
-    const auto nested = std::ranges::find_if(
-        added, [](const auto& value) { return value.first.find('/') != std::string::npos; });
+    const auto nested =
+        std::ranges::find_if(added, [](const auto& value) { return value.first.contains('/'); });
     if (nested != added.end() && std::ranges::none_of(before.entries(), has_slash)) {
         throw Failure("nothing was written, because the key of " +
                       server::in_quotes(options.prefix + nested->first) +
@@ -122,7 +121,7 @@ void check_property_keys(const ParsedFile& before, const Values& added,
 }
 
 bool has_slash(const Entry& entry) {
-    return entry.name.find('/') != std::string::npos;
+    return entry.name.contains('/');
 }
 
 }  // namespace cairn::client::exporting

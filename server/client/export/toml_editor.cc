@@ -43,15 +43,14 @@ class TomlEditor final : public FlowEditor {
 
     void edit_value(const Member& old, const DocumentNode& wanted) override {
         if (old.node == &wanted || wanted.kind != Kind::string || wanted.style != Style::block ||
-            wanted.text.find('\n') == std::string::npos ||
-            !has_only_printable(wanted.text, "\n\t")) {
+            !wanted.text.contains('\n') || !has_only_printable(wanted.text, "\n\t")) {
             FlowEditor::edit_value(old, wanted);
             return;
         }
         const TextSpan span = old.node->span;
         std::string text = wanted.text;
         std::string quotes(3, '\'');
-        if (!span.in(text_).starts_with(quotes) || text.find(quotes) != std::string::npos) {
+        if (!span.in(text_).starts_with(quotes) || text.contains(quotes)) {
             quotes.assign(3, '"');
             boost::replace_all(text, "\\", "\\\\");
             boost::replace_all(text, quotes, R"(""\")");

@@ -34,7 +34,7 @@ class SlashedKeys {
     explicit SlashedKeys(const DocumentNode& table) {
         for (const Member& member : table.members) {
             is_flat_ = is_flat_ && !member.node->is_folder();
-            if (member.key.find('/') != std::string::npos) {
+            if (member.key.contains('/')) {
                 exist_ = true;
                 if (member.node->is_folder()) {
                     inner_.merge(members_by_key(*member.node));
@@ -129,9 +129,8 @@ std::vector<Member> TreeBuilder::new_members(const DocumentNode& table, const st
         }
         const std::string_view rest = name.substr(folder.size());
         const bool is_in_doubt =
-            slashed.exist() ? rest.find('/') != std::string_view::npos && !slashed.explain(rest)
-                            : rest.starts_with('/') ||
-                                  rest.find(is_below_slash ? "/" : "//") != std::string_view::npos;
+            slashed.exist() ? rest.contains('/') && !slashed.explain(rest)
+                            : rest.starts_with('/') || rest.contains(is_below_slash ? "/" : "//");
         if (is_in_doubt) {
             refuse(value->first,
                    "has a slash that may be part of a key; use a template that has the key");

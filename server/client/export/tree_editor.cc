@@ -43,8 +43,7 @@ bool FlowEditor::can_edit_flow(const DocumentNode& old, const DocumentNode& want
     const std::string_view text = old.span.in(edits_.text());
     if (old.members.empty() || wanted.members.empty()) {
         return &old == &wanted ||
-               (text.find('\n') != std::string_view::npos &&
-                text.find(syntax_ == Syntax::json ? '/' : '#') != std::string_view::npos);
+               (text.contains('\n') && text.contains(syntax_ == Syntax::json ? '/' : '#'));
     }
     // These members have no brackets of their own: [a: 1] in YAML, and {a.b = 1} in TOML.
     return (&old == &wanted || old.written().back().value_span().end < old.span.end) &&

@@ -10,12 +10,10 @@ using fsm::ValueType;
 
 // This is stricter than has_implicit_type(), which only has to suspect a number.
 bool is_valid_yaml_number(std::string_view text, std::string_view old) {
-    const bool is_toml_number =
-        text.find(':') == std::string_view::npos && read_toml_literal(text).has_value();
+    const bool is_toml_number = !text.contains(':') && read_toml_literal(text).has_value();
     text.remove_prefix(text.starts_with('-') || text.starts_with('+') ? 1 : 0);
     // A time such as 12:30 is a number in base 60 only for YAML 1.1.
-    const std::string_view letters =
-        old.find(':') == std::string_view::npos ? "0123456789." : "0123456789.:";
+    const std::string_view letters = old.contains(':') ? "0123456789.:" : "0123456789.";
     return is_toml_number || text == ".inf" || text == ".nan" ||
            text.find_first_not_of(letters) == std::string_view::npos ||
            (text.size() > 2 && text.starts_with("0x") &&

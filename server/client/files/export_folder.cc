@@ -419,7 +419,7 @@ void FolderExport::remove_leftovers() const {
 // This comes last: a folder that is removed and created again would lose its permissions.
 void FolderExport::remove_emptied_folders() const {
     for (std::string rest : pruned_) {
-        while (rest.find('/') != std::string::npos) {
+        while (rest.contains('/')) {
             rest.resize(rest.rfind('/'));
             if (!linked_.contains(rest)) {
                 folder_.remove_if_empty(rest);

@@ -33,7 +33,7 @@ std::optional<std::string> path_fault(std::string_view rest) {
     if (rest.empty() || rest.ends_with('/')) {
         return "it is the name of a folder";
     }
-    if (rest.find('\0') != std::string_view::npos) {
+    if (rest.contains('\0')) {
         return "it has a NUL byte";
     }
     for (std::size_t at = 0; at < rest.size();) {

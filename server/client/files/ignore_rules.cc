@@ -139,7 +139,7 @@ void IgnoreRules::add_pattern(std::string_view line, Patterns& patterns) {
     line.remove_prefix(pattern.is_negated ? 1 : 0);
     pattern.needs_folder = line.ends_with('/');
     line.remove_suffix(pattern.needs_folder ? 1 : 0);
-    const bool is_anchored = line.find('/') != std::string_view::npos;
+    const bool is_anchored = line.contains('/');
     line.remove_prefix(line.starts_with('/') ? 1 : 0);
     pattern.parts = pattern_parts(line);
     if (line.empty() || pattern.parts.empty()) {
@@ -172,7 +172,7 @@ const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder)
         faults_.add(text.error().text);
         return patterns;
     }
-    if (text->find('\0') != std::string::npos || encoding_of(*text) != Encoding::bytes) {
+    if (text->contains('\0') || encoding_of(*text) != Encoding::bytes) {
         faults_.add(server::printable(path) + ": is UTF-16 or binary; save it as UTF-8");
         return patterns;
     }

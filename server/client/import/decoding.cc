@@ -46,7 +46,7 @@ void read_chunk(int descriptor, const InputReport& report, std::string& chunk) {
 }  // namespace
 
 void unify_line_ends(std::string& chunk, bool& is_after_return) {
-    if (!is_after_return && chunk.find('\r') == std::string::npos) {
+    if (!is_after_return && !chunk.contains('\r')) {
         return;
     }
     std::size_t kept = 0;

@@ -53,7 +53,7 @@ void refuse_other_response(std::string_view key, std::string_view value,
                                   error_message_text(value.substr(0, shown_bytes_max))));
     }
     if (is_one_of(key, {"\"cluster_id\"", "\"raft_term\""}) ||
-        (key == "\"status\"" && value.find("\"cluster_id\"") != std::string_view::npos)) {
+        (key == "\"status\"" && value.contains("\"cluster_id\""))) {
         throw Failure(report.source() +
                       " is the output of another etcd command; use etcdctl get -w json");
     }
@@ -90,8 +90,7 @@ Format json_format(const Spool& text, bool is_suspect, const InputReport& report
                 return Format::etcd;
             }
             const std::string& header = json.take_text();
-            if (header.find("\"revision\"") != std::string::npos ||
-                header.find("\"cluster_id\"") != std::string::npos) {
+            if (header.contains("\"revision\"") || header.contains("\"cluster_id\"")) {
                 return Format::etcd;
             }
             continue;
@@ -129,7 +128,7 @@ void refuse_text_before_json(const Spool& text, const InputReport& report) {
             throw Failure(report.place_text(place) +
                           ": JSON starts here, and can't have comments or other text before it");
         }
-        if (line.find('=') != std::string::npos) {  // the JSON would be in a value
+        if (line.contains('=')) {  // the JSON would be in a value
             return;
         }
     }
@@ -213,7 +212,7 @@ std::string_view note_assignment(std::string_view line, Signs& signs) {
         name.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == std::string_view::npos;
     signs.has_export = signs.has_export || is_exported;
     signs.has_other_name = signs.has_other_name || !is_upper_case;
-    signs.has_dotted_name = signs.has_dotted_name || name.find('.') != std::string_view::npos;
+    signs.has_dotted_name = signs.has_dotted_name || name.contains('.');
     signs.has_colon = signs.has_colon || rest.starts_with(':');
     return without_indent(rest.substr(1));
 }
@@ -229,7 +228,7 @@ Signs signs_of(const Spool& text) {
         const bool is_indented = line.size() < whole.size();
         line = line.substr(0, line.find_last_not_of(" \t") + 1);
         if (open_quote != '\0' || is_continued) {
-            open_quote = line.find(open_quote) == std::string_view::npos ? open_quote : '\0';
+            open_quote = line.contains(open_quote) ? '\0' : open_quote;
             is_continued = line.ends_with('\\');
         } else if (line.empty() || line.starts_with('#')) {
             continue;
@@ -352,7 +351,7 @@ std::optional<Format> nested_format(const Spool& text) {
     const auto settings = settings_as(Format::yaml, text);
     const bool is_clear =
         settings && !settings->empty() && settings == settings_as(Format::properties, text) &&
-        (settings->size() > 1 || settings->begin()->second.find(' ') == std::string::npos) &&
+        (settings->size() > 1 || !settings->begin()->second.contains(' ')) &&
         std::isdigit(static_cast<unsigned char>(settings->rbegin()->first[0])) == 0;
     return is_clear ? std::optional(Format::yaml) : std::nullopt;
 }

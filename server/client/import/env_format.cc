@@ -180,7 +180,7 @@ void EnvReader::take_unquoted(std::string& value) {
     text = text.substr(0, text.find_last_not_of(" \t\f") + 1);
     value = text;
     value_span_ = span_of(text.empty() ? rest_.substr(0, 0) : text);
-    doubts_.has_hash = text.find('#') != std::string_view::npos;
+    doubts_.has_hash = text.contains('#');
     for (std::size_t at = text.find('$'); at != std::string_view::npos;
          at = text.find('$', at + 1)) {
         doubts_.has_expansion = doubts_.has_expansion || starts_expansion(text.substr(at));

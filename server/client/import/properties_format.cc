@@ -150,8 +150,7 @@ void check_name(std::string_view line, std::string_view key, const Entry& entry,
             entry.place, entry.name,
             "the name starts or ends with " + *name +
                 "; remove it or use a normal space, or write it as a \\u escape");
-    } else if (trimmed.starts_with('[') && trimmed.ends_with(']') &&
-               trimmed.find('=') == std::string_view::npos) {
+    } else if (trimmed.starts_with('[') && trimmed.ends_with(']') && !trimmed.contains('=')) {
         report.refuse_to_store(
             entry.place, entry.name,
             "properties have no sections, and INI isn't supported; if the line is "

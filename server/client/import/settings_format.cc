@@ -46,7 +46,7 @@ class SettingsFlattener {
                               ": the names are too long; shorten the outer keys");
             }
             // At the top level, a slash is the usual way to write a whole name.
-            if (!folder.empty() && member.key.find('/') != std::string::npos) {
+            if (!folder.empty() && member.key.contains('/')) {
                 report_.warn(entry.place, entry.name,
                              "the key has a slash, so a variable or an export without a template "
                              "will show it as "

@@ -82,7 +82,7 @@ std::optional<std::string> variable_fault(const std::string& name, std::string_v
         return "would set " + name + ", which controls what programs load or trust; if you want " +
                "that, add --allow " + name;
     }
-    if (bytes.find('\0') != std::string_view::npos) {
+    if (bytes.contains('\0')) {
         return encoding_of(bytes) != Encoding::bytes
                    ? "can't be a variable: its value is UTF-16; save the file as UTF-8"
                    : "can't be a variable: its value has a NUL byte";
@@ -261,7 +261,7 @@ bool is_guarded_variable(std::string_view name, VariableStyle style) {
     const auto is_start = [&](const char* start) {
         return capitals.empty() ? boost::istarts_with(name, start) : capitals.starts_with(start);
     };
-    return guarded_variables.find(" " + capitals + " ") != std::string_view::npos ||
+    return guarded_variables.contains(" " + capitals + " ") ||
            std::ranges::any_of(guarded_variable_starts, is_start) ||
            (is_framework(style) && std::ranges::any_of(guarded_framework_starts, is_start));
 }

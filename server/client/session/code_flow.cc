@@ -176,8 +176,7 @@ void RedirectWaiter::read_pasted() {
     const ssize_t size = ::read(STDIN_FILENO, piece.data(), piece.size());
     has_input_ = size > 0;
     pasted_ += has_input_ ? std::string(piece.data(), static_cast<std::size_t>(size)) : "\n";
-    while (!redirect_ &&
-           (pasted_.find('\n') != std::string::npos || pasted_.size() > address_bytes_max)) {
+    while (!redirect_ && (pasted_.contains('\n') || pasted_.size() > address_bytes_max)) {
         const std::string line = pasted_.substr(0, pasted_.find('\n'));
         pasted_.erase(0, line.size() + 1);
         redirect_ = parameters_of(line);

@@ -11,7 +11,7 @@ namespace cairn::client {
 
 server::Expected<server::Endpoint> Connection::parse_endpoint(const std::string& text) {
     const server::Expected<server::Endpoint> endpoint = server::parse_endpoint(text);
-    if (endpoint && !endpoint->address.is_loopback() && text.find("://") == std::string::npos) {
+    if (endpoint && !endpoint->address.is_loopback() && !text.contains("://")) {
         ambiguous_endpoint = text;
     }
     return endpoint;

@@ -84,7 +84,7 @@ std::optional<server::CurrentToken> GithubTokens::fetch(const server::HttpPatien
         return std::nullopt;
     }
     const std::string cause = !reply.failure.empty() ? reply.failure
-                              : reply.status == 200  ? "the response has no JWT"
+                              : reply.status == 200 ? "the response has no JWT"
                                                     : "HTTP status " + std::to_string(reply.status);
     return server::CurrentToken{
         .advice = "--github-audience: can't get a JWT from GitHub: " + cause,

@@ -31,7 +31,7 @@ std::string versions_text(const Json& members) {
     }
     std::string text;
     for (const auto& [version, ids] : nodes) {
-        const char* const node = ids.find(',') == std::string::npos ? "node " : "nodes ";
+        const char* const node = ids.contains(',') ? "nodes " : "node ";
         text += fmt::format("{}{} on {}", text.empty() ? "" : "; ",
                             version.empty() ? "unknown" : version,
                             nodes.size() == 1 ? "all members" : node + ids);
@@ -132,7 +132,7 @@ std::string limit_origin_text(const Json& members, std::uint64_t max_bytes) {
             is_mixed = is_mixed || own_bytes != 0;
         }
     }
-    const char* const node = ids.find(',') == std::string::npos ? "node" : "nodes";
+    const char* const node = ids.contains(',') ? "nodes" : "node";
     return is_mixed && !ids.empty() ? fmt::format("; the limit is that of {} {}", node, ids) : "";
 }
 

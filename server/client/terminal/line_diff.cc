@@ -303,7 +303,7 @@ std::string sizes_text(std::string_view what, std::string_view before, std::stri
 }  // namespace
 
 bool is_diffable(std::string_view bytes) {
-    return bytes.find('\0') == std::string_view::npos && fsm::is_valid_utf8(bytes);
+    return !bytes.contains('\0') && fsm::is_valid_utf8(bytes);
 }
 
 std::string line_diff(std::string_view before, std::string_view after) {

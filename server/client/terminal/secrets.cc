@@ -39,8 +39,7 @@ std::string spaced_words(std::string_view name) {
 }
 
 bool has_phrase(std::string_view words, Phrases phrases) {
-    return std::ranges::any_of(
-        phrases, [words](auto each) { return words.find(each) != std::string_view::npos; });
+    return std::ranges::any_of(phrases, [words](auto each) { return words.contains(each); });
 }
 
 bool ends_with_phrase(std::string_view words, Phrases phrases) {

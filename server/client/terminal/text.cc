@@ -24,8 +24,8 @@ std::size_t width_of(std::string_view text) {
 bool is_plain_text(std::string_view text, std::string_view allowed) {
     while (!text.empty()) {
         const server::DecodedCharacter character = server::decode_utf8(text);
-        if (!character.valid || (server::is_unprintable(character.code_point) &&
-                                 allowed.find(text.front()) == std::string_view::npos)) {
+        if (!character.valid ||
+            (server::is_unprintable(character.code_point) && !allowed.contains(text.front()))) {
             return false;
         }
         text.remove_prefix(character.size_bytes);

@@ -39,16 +39,14 @@ std::optional<std::string> store_of(const HttpRequest& request) {
         store = header;
     }
     const std::string_view query = split_target(request.target).second;
-    if (query.find("store") == std::string_view::npos &&
-        query.find('%') == std::string_view::npos) {
+    if (!query.contains("store") && !query.contains('%')) {
         return store;
     }
     std::vector<QueryParameter> parameters;
     std::string error;
     if (!parse_query(query, parameters, error)) {
         // The etcd port ignores the rest of a query, and must not fall back to the default store.
-        const bool names_store =
-            query.starts_with("store=") || query.find("&store=") != std::string_view::npos;
+        const bool names_store = query.starts_with("store=") || query.contains("&store=");
         return names_store ? std::string(query) : store;
     }
     for (const QueryParameter& parameter : parameters) {

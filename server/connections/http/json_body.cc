@@ -315,7 +315,7 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
 CheckedJson parse_json_body(std::string_view body, std::size_t values_max, ValuePlace place) {
     JsonReader reader(values_max, place);
     // The parser ignores everything after a NUL.
-    if (body.find('\0') != std::string_view::npos) {
+    if (body.contains('\0')) {
         reader.result.fault = "is not valid JSON: it contains a NUL byte";
     } else {
         nlohmann::json::sax_parse(body.begin(), body.end(), &reader);

@@ -372,7 +372,7 @@ HeadParse parse_head(std::span<char> buffered, const GateLimits& limits, Request
     const std::size_t used = parser.put(boost::asio::buffer(bytes), error);
     if (error == http::error::need_more) {
         // Beast waits for a number of bytes even after the end of a line that is too short.
-        if (head.request.method.empty() && bytes.find('\n') != std::string_view::npos) {
+        if (head.request.method.empty() && bytes.contains('\n')) {
             return {0, refuse(request_line_rule)};
         }
         return {

@@ -24,7 +24,7 @@ constexpr std::string_view harmless_parameters =
 
 bool is_harmless_parameter(std::string_view parameter) {
     const std::string word = fmt::format(" {} ", parameter.substr(0, parameter.find('=')));
-    return harmless_parameters.find(word) != std::string_view::npos;
+    return harmless_parameters.contains(word);
 }
 
 }  // namespace
@@ -76,7 +76,7 @@ bool is_request_id(std::string_view text) {
     constexpr std::string_view others = "-_.~:/+=@";
     return !text.empty() && text.size() <= bytes_max && std::ranges::all_of(text, [&](char c) {
         return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-               others.find(c) != std::string_view::npos;
+               others.contains(c);
     });
 }
 

@@ -197,7 +197,7 @@ Status unimplemented(std::string_view path) {
     constexpr std::size_t path_bytes_max = 100;
     const std::string words = boost::to_lower_copy(std::string(path.substr(0, path_bytes_max)));
     const auto* const hint = std::ranges::find_if(
-        hints, [&words](const Hint& each) { return words.find(each.word) != std::string::npos; });
+        hints, [&words](const Hint& each) { return words.contains(each.word); });
     return {
         GrpcCode::unimplemented,
         "cairn: this method of etcd is not implemented; " +

@@ -74,7 +74,7 @@ bool may_be_rounded(std::string_view number) {
     }
     std::string_view digits = number.substr(0, number.find_first_of("eE"));
     digits.remove_prefix(digits.find_first_of("123456789"));
-    const std::size_t written = digits.size() - (digits.find('.') != digits.npos ? 1 : 0);
+    const std::size_t written = digits.size() - (digits.contains('.') ? 1 : 0);
     return written < std::to_string(static_cast<std::uint64_t>(size)).size();
 }
 

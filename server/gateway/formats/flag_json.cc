@@ -60,7 +60,7 @@ TargetingKey scalar_text_of(std::string_view token) {
 }
 
 bool is_json_name(std::string_view token, std::string_view name) {
-    if (token.find('\\') != std::string_view::npos) {
+    if (token.contains('\\')) {
         return scalar_text_of(token) == name;
     }
     return token.size() == name.size() + 2 && token.substr(1, name.size()) == name;
@@ -133,7 +133,7 @@ std::optional<FlagError> append_flag(std::string_view key, std::string_view byte
         rest = is_on ? R"(,"reason":"SPLIT","variant":"on"})"
                      : R"(,"reason":"SPLIT","variant":"off"})";
     } else if (text.substr(0, 1).find_first_of("\"{[-0123456789") == 0 &&
-               text.find('\0') == std::string_view::npos &&  // the parser would stop there
+               !text.contains('\0') &&  // the parser would stop there
                nlohmann::json::accept(text)) {
         if (is_flag_too_deep(text)) {
             return FlagError{"PARSE_ERROR", "The flag is nested more than 200 levels deep."};

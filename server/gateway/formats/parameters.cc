@@ -320,7 +320,7 @@ constexpr ParameterAdvice parameter_advice[] = {
 const char* advice_for(std::string_view name, std::uint64_t inputs) {
     const std::string word = " " + std::string(name) + " ";
     const auto* const advice = std::ranges::find_if(parameter_advice, [&](const auto& row) {
-        return (inputs & row.inputs) == row.inputs && row.names.find(word) != std::string::npos;
+        return (inputs & row.inputs) == row.inputs && row.names.contains(word);
     });
     return advice == std::end(parameter_advice) ? "" : advice->text;
 }

@@ -94,9 +94,8 @@ class SubscribeReader {
 
 bool parse_plain_subscribe(std::string_view text, v1::ClientMessage& message) {
     // Commands shouldn't pay for a second parser. The parser ignores everything after a NUL.
-    if (text.size() > plain_subscribe_bytes_max ||
-        text.find("subscribe\"") == std::string_view::npos ||
-        text.find('\0') != std::string_view::npos) {
+    if (text.size() > plain_subscribe_bytes_max || !text.contains("subscribe\"") ||
+        text.contains('\0')) {
         return false;
     }
     SubscribeReader reader(message);

@@ -36,7 +36,7 @@ bool is_same_secret(const std::string& a, const std::string& b) {
 // A wrong password takes one hash, whether or not the user exists.
 PasswordVerdict hash_attempt(const PasswordAttempt& attempt) {
     const bool can_be_right = !attempt.password_hash.empty() && !attempt.password.empty() &&
-                              attempt.password.find('\0') == std::string::npos;
+                              !attempt.password.contains('\0');
     std::optional<std::string> salt = attempt.token_salt;
     if (!can_be_right) {
         salt = attempt.password_hash.empty() ? bcrypt_salt(bcrypt_default_cost)
