@@ -240,7 +240,10 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::dial(bool uses_tls) {
     DialOutcome outcome = DialOutcome::failed;
     if (connected && !stopped_) {
         start_timeout(options_.handshake_timeout_ms);
-        const bool is_ready = !uses_tls || co_await secure();
+        bool is_ready = true;
+        if (uses_tls) {
+            is_ready = co_await secure();
+        }
         if (is_ready) {
             outcome = co_await shake_hands();
         }

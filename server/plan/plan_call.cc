@@ -99,15 +99,18 @@ Awaitable<Result<PlanResult>> PlanRun::run() {
     PlanResult& result = collector_.result;
     if (!problem && call_.is_dry_run) {
         result.index = planning_.index;
-        problem =
-            call_.request.after.empty() || call_.steps ? co_await find_refusal() : std::nullopt;
+        if (call_.request.after.empty() || call_.steps) {
+            problem = co_await find_refusal();
+        }
+    } else if (!problem && !result.has_conflicts && collector_.is_too_large) {
+        problem = too_large();
     } else if (!problem && !result.has_conflicts) {
-        problem = collector_.is_too_large ? too_large() : co_await check_unchanged();
+        problem = co_await check_unchanged();
     }
-    if (!problem) {
-        const bool writes =
-            !call_.is_dry_run && !result.has_conflicts && collector_.change_count != 0;
-        problem = writes ? co_await write() : reads_.charge(response_bytes());
+    if (!problem && !call_.is_dry_run && !result.has_conflicts && collector_.change_count != 0) {
+        problem = co_await write();
+    } else if (!problem) {
+        problem = reads_.charge(response_bytes());
     }
     if (problem) {
         co_return with_lasting_cause(std::move(*problem));
@@ -276,7 +279,10 @@ Awaitable<std::optional<Problem>> PlanRun::plan(const Names* written) {
     }
     std::optional<StepFilter> step;
     if (call_.steps && !call_.is_dry_run) {
-        Result<Names> former_leases = call_.steps->unties ? co_await find_former_leases() : Names();
+        Result<Names> former_leases = Names();
+        if (call_.steps->unties) {
+            former_leases = co_await find_former_leases();
+        }
         if (!former_leases) {
             co_return former_leases.error();
         }
@@ -343,8 +349,10 @@ Awaitable<std::optional<Problem>> PlanRun::check_same_moment(const Revert& rever
         co_return planned_ns.error();
     }
     for (const std::optional<std::string>& prefix : {revert.prefix, revert.name}) {
-        const Result<std::int64_t> changed_ns =
-            prefix ? co_await last_change_ns(*prefix, revert.to) : 0;
+        if (!prefix) {
+            continue;
+        }
+        const Result<std::int64_t> changed_ns = co_await last_change_ns(*prefix, revert.to);
         if (!changed_ns) {
             co_return changed_ns.error();
         }
@@ -440,7 +448,10 @@ Awaitable<Result<PlanResult>> PlanRun::replay(Index index) {
         call_.to = server::Moment{.utc_ns = planning_.now_ns - *call_.to->ago_ns};
     }
     const bool is_known = hidden && *hidden == 0 && !written.empty();
-    const std::optional<Problem> problem = is_known ? co_await plan(&written) : std::nullopt;
+    std::optional<Problem> problem;
+    if (is_known) {
+        problem = co_await plan(&written);
+    }
     if (!is_known || problem || reads_.charge(response_bytes())) {
         // The client must not take the plan for complete.
         if (call_.steps) {
@@ -521,9 +532,10 @@ Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& c
     if (output.status == fsm::Status::idempotency_mismatch) {
         co_return server::problem_of(output, *guard.idempotency_key);
     }
-    const Result<PlanResult> result = output.status == fsm::Status::ok
-                                          ? co_await run.replay(output.index)
-                                          : changed_since("", "it was read");
+    Result<PlanResult> result = changed_since("", "it was read");
+    if (output.status == fsm::Status::ok) {
+        result = co_await run.replay(output.index);
+    }
     context.receipt = {.served = server::Served{.index = output.index}, .is_replayed = true};
     co_return result;
 }

@@ -42,7 +42,10 @@ Procedure<std::optional<Problem>> RevertPlanner::run() {
     const auto& [prefix, name, to] = revert_;
     const bool has_own_name = name && !(prefix && name->starts_with(*prefix));
     const bool is_name_first = has_own_name && (!prefix || *name < *prefix);
-    std::optional<Problem> problem = is_name_first ? co_await plan_value() : std::nullopt;
+    std::optional<Problem> problem;
+    if (is_name_first) {
+        problem = co_await plan_value();
+    }
     if (!problem && prefix) {
         problem = co_await plan_folder();
     }
@@ -65,8 +68,10 @@ Procedure<std::optional<Problem>> RevertPlanner::plan_value() {
         co_return std::nullopt;
     }
     Result<std::optional<Value>> then = co_await planning_.reads.get(name, revert_.to);
-    Result<std::optional<Value>> now =
-        then ? co_await planning_.reads.get(name, planning_.index) : then;
+    if (!then) {
+        co_return then.error();
+    }
+    Result<std::optional<Value>> now = co_await planning_.reads.get(name, planning_.index);
     if (!now) {
         co_return now.error();
     }

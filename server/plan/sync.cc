@@ -59,14 +59,18 @@ Procedure<std::optional<Problem>> SyncPlanner::run() {
         if (!page_.select(item->name)) {
             continue;
         }
-        if (std::optional<Problem> problem =
-                lists_folder_ ? co_await mark_lease(leases, item->name, item->now) : std::nullopt) {
-            co_return problem;
+        if (lists_folder_) {
+            if (auto problem = co_await mark_lease(leases, item->name, item->now)) {
+                co_return problem;
+            }
         }
         const std::string_view lease = item->wanted ? item->wanted->lease.or_empty() : "";
         if (lease != last_lease) {
             last_lease = lease;
-            has_no_lease = lease.empty() ? false : co_await lacks_lease(*item->wanted);
+            has_no_lease = false;
+            if (!lease.empty()) {
+                has_no_lease = co_await lacks_lease(*item->wanted);
+            }
         }
         if (!has_no_lease) {
             co_return has_no_lease.error();
@@ -156,9 +160,12 @@ Procedure<Result<bool>> SyncPlanner::lacks_lease(const Value& wanted) {
     }
     const bool is_pruned =
         sync_.prunes && is_selected && own == sync_.values->end() && name.starts_with(sync_.prefix);
+    if (is_pruned) {
+        co_return true;
+    }
     Value tied = wanted;
     tied.index = UINT64_MAX;
-    co_return is_pruned ? true : co_await lease_lookup_.has_ended(tied);
+    co_return co_await lease_lookup_.has_ended(tied);
 }
 
 void SyncPlanner::add_item(Item item, bool has_no_lease) {

@@ -153,7 +153,9 @@ UndoPlanner::Step UndoPlanner::read_targets() {
             }
             return fits_memory();
         });
-        problem = problem ? problem : co_await read_connected(std::move(sources));
+        if (!problem) {
+            problem = co_await read_connected(std::move(sources));
+        }
     }
     if (problem) {
         co_return problem;
@@ -556,12 +558,17 @@ Procedure<std::optional<Problem>> plan_action(const Undo& undo, Planning& planni
                                               PageBuilder& page) {
     const Request& request = page.request();
     UndoScope scope{undo, planning, page, {undo, planning.reads}, std::nullopt};
-    std::optional<Problem> problem =
-        request.after.empty() ? co_await scope.writes.check(planning.index) : std::nullopt;
+    std::optional<Problem> problem;
+    if (request.after.empty()) {
+        problem = co_await scope.writes.check(planning.index);
+    }
     if (!problem && request.names) {
         problem = co_await select_names(scope);
+        if (problem) {
+            co_return problem;
+        }
         Names later(scope.selected->upper_bound(request.after), scope.selected->end());
-        co_return problem ? problem : co_await plan_names(scope, std::move(later), false);
+        co_return co_await plan_names(scope, std::move(later), false);
     }
     for (std::string after = request.after; !problem && !page.ends_if_full();) {
         Result<UndoneWrites::NextNames> next = co_await scope.writes.next_names(

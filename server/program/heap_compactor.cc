@@ -69,9 +69,10 @@ Task compact_heap(const NodeHost& node, PageRetention& pages, Timer timer,
         if (pages.awaits_compaction()) {
             // Shortages can come often, and a pass frees at most a fifth of what was written.
             const std::uint64_t written_bytes = node.state().used.changed_bytes;
-            if (written_bytes - moved_bytes > 5 * holes_bytes_max &&
-                co_await relocate_all(node.stores(), timer, {SIZE_MAX, has_own_pages})) {
-                moved_bytes = written_bytes;
+            if (written_bytes - moved_bytes > 5 * holes_bytes_max) {
+                if (co_await relocate_all(node.stores(), timer, {SIZE_MAX, has_own_pages})) {
+                    moved_bytes = written_bytes;
+                }
             }
             pages.on_compacted();
         }

@@ -210,7 +210,10 @@ Procedure<bool> CatalogClient::reserve(StoreChange& change, fsm::Reservation res
         return node_.metadata.index() >= index &&
                node_.metadata.catalog()->can_reserve(reservation.certificate);
     };
-    while (procedures_.now_ns() < deadline_ns && co_await procedures_.until(is_free, deadline_ns)) {
+    while (procedures_.now_ns() < deadline_ns) {
+        if (!co_await procedures_.until(is_free, deadline_ns)) {
+            break;
+        }
         const AskedPointer<Write> done = co_await write(command, 0, deadline_ns);
         if (!change.check(done->failure, done->error)) {
             co_return change.fail_without_effect();

@@ -125,8 +125,12 @@ Procedure<bool> ClusterAccess::bind(Asked<Write>& asked, v1::Command command) {
     }
     const std::vector names{certificate};
     std::optional<std::string> user;
-    is_bound = is_bound && co_await node_.catalog.claim(change, names, user, asked.deadline_ns) &&
-               co_await pass_on(asked, command);
+    if (is_bound) {
+        is_bound = co_await node_.catalog.claim(change, names, user, asked.deadline_ns);
+    }
+    if (is_bound) {
+        is_bound = co_await pass_on(asked, command);
+    }
     if (user) {
         asked.answer.output = {.status = fsm::Status::conflict};
     }

@@ -100,8 +100,10 @@ Procedure<bool> StoreAdmin::run(Asked<GetStore>& asked) {
     if (!co_await read_status(read, store)) {
         co_return false;
     }
-    const bool needs_digest = asked.query.with_digest && asked.answer.store.suspension.is_suspended;
-    co_return !needs_digest || co_await add_digest(read, store);
+    if (asked.query.with_digest && asked.answer.store.suspension.is_suspended) {
+        co_return co_await add_digest(read, store);
+    }
+    co_return true;
 }
 
 Procedure<bool> StoreAdmin::add_digest(StoreChange& read, fsm::StoreId store) {
@@ -211,8 +213,10 @@ Procedure<bool> StoreAdmin::remove_copy(StoreChange& change, fsm::StoreId store,
     expected.encode(*freeze.mutable_expected_suspension());
     v1::StoreCommand command;
     command.set_finish_deletion(store);
-    co_return co_await node_.catalog.freeze(change, store, freeze, change.request.deadline_ns) &&
-        co_await node_.catalog.commit(change, command);
+    if (!co_await node_.catalog.freeze(change, store, freeze, change.request.deadline_ns)) {
+        co_return false;
+    }
+    co_return co_await node_.catalog.commit(change, command);
 }
 
 // The freeze decides. A forced deletion goes on if it gets no result, as the store may be broken.

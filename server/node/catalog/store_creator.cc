@@ -1,6 +1,7 @@
 #include "server/node/catalog/store_creator.h"
 
 #include <algorithm>
+#include <array>
 
 #include <spdlog/spdlog.h>
 
@@ -37,25 +38,33 @@ StoreOutcome name_of_user_refusal(const std::string& name) {
 }  // namespace
 
 Procedure<bool> StoreCreator::create(Creation& creation) {
-    co_return co_await check_request(creation) &&
+    const std::array steps{
+        &StoreCreator::check_request,
         // A restore may take all the memory that the stores leave, so one runs at a time.
-        co_await wait_for_turn(creation) &&
+        &StoreCreator::wait_for_turn,
         // It comes before any change, because most restores that fail do so here.
-        co_await load_backup(creation) &&
+        &StoreCreator::load_backup,
         // All members open the store, without a state. Clients don't see it.
-        co_await enter_in_catalog(creation) &&
+        &StoreCreator::enter_in_catalog,
         // It takes the tokens and the suspension of the store that it replaces, if any.
-        co_await choose_access(creation) &&
+        &StoreCreator::choose_access,
         // The snapshot names the members. Only this node has it, so only it can be elected.
-        co_await write_first_snapshot(creation) &&
+        &StoreCreator::write_first_snapshot,
         // The others get the snapshot like any new member.
-        co_await reach_majority(creation) &&
+        &StoreCreator::reach_majority,
         // From here on, no other store can get the backup's tokens.
-        co_await reserve_tokens(creation) &&
+        &StoreCreator::reserve_tokens,
         // From here on, the old store takes no write, and so revokes no token.
-        co_await freeze_replaced(creation) &&
+        &StoreCreator::freeze_replaced,
         // One entry shows the new store to clients, and deletes the old one.
-        co_await publish(creation);
+        &StoreCreator::publish,
+    };
+    for (const auto step : steps) {
+        if (!co_await (this->*step)(creation)) {
+            co_return false;
+        }
+    }
+    co_return true;
 }
 
 Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
@@ -292,11 +301,15 @@ Procedure<bool> StoreCreator::reserve_tokens(Creation& creation) {
     if (!creation.query.keeps_tokens || !tokens->requires_credentials()) {
         co_return true;
     }
+    if (!co_await node_.catalog.reserve(creation, {creation.entry.id, {}}, deadline_ns)) {
+        co_return false;
+    }
+    const bool is_confirmed = co_await node_.catalog.confirm_tokens(creation, deadline_ns);
+    if (!is_confirmed || !may_keep(creation, *tokens)) {
+        co_return false;
+    }
     std::optional<std::string> user;
     const bool is_claimed =
-        co_await node_.catalog.reserve(creation, {creation.entry.id, {}}, deadline_ns) &&
-        co_await node_.catalog.confirm_tokens(creation, deadline_ns) &&
-        may_keep(creation, *tokens) &&
         co_await node_.catalog.claim(creation, certificate_names_of(*tokens), user, deadline_ns);
     co_return user ? creation.refuse(name_of_user_refusal(*user)) : is_claimed;
 }

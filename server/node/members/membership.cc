@@ -157,9 +157,11 @@ Procedure<> Membership::serve(std::list<Change>::iterator change) {
                                                        : core.leader_id() == 0 ? Failure::no_leader
                                                                                : Failure::timeout});
     // A node that rejoins takes its count from this node's status, which must include it.
-    if (outcome.failure == Failure::none && change->is_rejoin() &&
-        !co_await procedures_.until([&] { return is_fulfilled(*change); }, change->deadline_ns)) {
-        outcome = {Failure::unknown};
+    if (outcome.failure == Failure::none && change->is_rejoin()) {
+        if (!co_await procedures_.until([&] { return is_fulfilled(*change); },
+                                        change->deadline_ns)) {
+            outcome = {Failure::unknown};
+        }
     }
     respond(*change, outcome);
     changes_.erase(change);

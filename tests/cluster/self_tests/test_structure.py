@@ -40,3 +40,14 @@ def test_typescript_has_no_import_cycle():
     for form in IMPORTS:
         assert "import cycle" in problems_of({"parts/a.ts": form % "./b", "parts/b.tsx": form % "./a"})
         assert "import cycle" in problems_of({CLIENT + "a.ts": form % "./b.js", CLIENT + "b.ts": form % "./a.js"})
+
+
+def test_an_await_in_a_conditional_operand_is_found():
+    find = runpy.run_path(str(Path(harness.ROOT, "tests/check_structure")))["conditional_awaits"]
+    for code in ("a = b ? co_await c() : d;", "co_return a ? b : co_await c();", "while (a && co_await b()) {}",
+                 "a = b ||\n    !co_await c();", "a = b ? Pair{1, f(co_await c())} : d;", "a = f(')') && co_await b();"):
+        assert list(find(code)) == [code.count("\n") + 1], code
+    for code in ("a = co_await (b ? c() : d());", "if (co_await a() && b) {}", "if (a && b) { co_await c(); }",
+                 "f(a || b); co_await c();", 'auto&& a = f(" && ", co_await b());', "// a && b\nco_await c();",
+                 "a = b && f([] { co_await c(); });"):
+        assert not list(find(code)), code
