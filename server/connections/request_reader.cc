@@ -79,8 +79,8 @@ Awaitable<bool> RequestReader::read_head() {
             stage_began_ = gateway_.now;
         }
         const bool is_full = input_.size() == input_.capacity();
-        is_open = take_received(co_await receive(
-            std::max(small_buffer_bytes_max, is_full ? 2 * input_.size() : input_.capacity())));
+        const std::size_t wanted_bytes = is_full ? 2 * input_.size() : input_.capacity();
+        is_open = take_received(co_await receive(std::max(small_buffer_bytes_max, wanted_bytes)));
     }
     stage_ = Stage::none;
     connection_.clear_deadline();

@@ -176,7 +176,8 @@ void CopyPlanner::add_item(Item item) {
 Procedure<std::optional<Problem>> plan_action(const Copy& copy, Planning& planning,
                                               PageBuilder& page) {
     CopyPlanner planner(copy, planning, page);
-    co_return co_await (copy.is_folder() ? planner.plan_folder() : planner.plan_value());
+    auto work = copy.is_folder() ? planner.plan_folder() : planner.plan_value();
+    co_return co_await work;
 }
 
 }  // namespace cairn::plan

@@ -152,8 +152,8 @@ Awaitable<std::optional<Problem>> PlanRun::find_refusal() {
     reads_.release();
     std::optional<Problem> problem = trial.reads_.charge();
     if (!problem) {
-        problem =
-            co_await (call_.steps ? trial.try_page(result, *call_.steps) : trial.try_whole(result));
+        auto attempt = call_.steps ? trial.try_page(result, *call_.steps) : trial.try_whole(result);
+        problem = co_await std::move(attempt);
     }
     context_.receipt = {};
     if (problem) {

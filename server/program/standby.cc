@@ -141,7 +141,8 @@ struct Standby::Server {
         const bool is_plain = options.accepts_plaintext &&
                               ::recv(link->socket.native_handle(), &first, 1, MSG_PEEK) == 1 &&
                               first != raft::tls_first_byte;
-        if (!co_await link->secure(is_plain ? nullptr : options.members, "")) {
+        const auto identity = is_plain ? nullptr : options.members;
+        if (!co_await link->secure(identity, "")) {
             co_return;
         }
         const std::optional<std::string> body =

@@ -83,9 +83,8 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
         line.token_name = token->name;
     }
     constexpr std::size_t few_operations_max = 2'000;  // about a millisecond
-    std::string text =
-        co_await worker.run(!line.is_bounded && line.operations.size() > few_operations_max,
-                            [&line] { return audit_text(line); });
+    const bool is_large = !line.is_bounded && line.operations.size() > few_operations_max;
+    std::string text = co_await worker.run(is_large, [&line] { return audit_text(line); });
     const bool is_written = co_await write_line(*log_, std::move(text), was_carried_out, executor_);
     if (is_written) {
         co_return std::nullopt;

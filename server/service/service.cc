@@ -208,8 +208,8 @@ Awaitable<std::optional<Problem>> Service::readmit(Context& context, const Claim
     const bool is_user = caller.as_user() != nullptr;
     std::optional<Problem> problem;
     if (is_user || view_.leader.load() != 0) {
-        problem = co_await confirm_tokens(
-            context, caller.is_tenant() ? caller.store_id() : fsm::default_store_id);
+        const fsm::StoreId home = caller.is_tenant() ? caller.store_id() : fsm::default_store_id;
+        problem = co_await confirm_tokens(context, home);
     }
     co_return problem&& is_user ? std::move(problem) : admit(context, claim);
 }

@@ -167,7 +167,8 @@ Contender::Step Contender::contend() {
     result_.key = fmt::format("{}{:x}", prefix_, result_.lease);
     while (!is_first_ && !is_lost_ && !is_given_up_) {
         const bool is_queued = result_.create_revision != 0;
-        std::optional<Problem> problem = co_await (is_queued ? wait_for_turn() : enqueue());
+        auto step = is_queued ? wait_for_turn() : enqueue();
+        std::optional<Problem> problem = co_await std::move(step);
         if (!problem) {
             continue;
         }

@@ -86,8 +86,9 @@ Awaitable<std::optional<Problem>> ObserveStream::follow_leader(std::string prefi
     const std::vector<fsm::RangeItem>& items = reading->found.ranges.front().items;
     std::string leader = items.empty() ? "" : items.front().name;  // empty: none
     KeyChanges changes([this] { changed_.notify(); });
-    if (std::optional<Problem> problem = co_await changes.follow(
-            call_, leader.empty() ? prefix : leader, leader.empty(), reading->after_index)) {
+    const std::string followed = leader.empty() ? prefix : leader;
+    if (std::optional<Problem> problem =
+            co_await changes.follow(call_, followed, leader.empty(), reading->after_index)) {
         co_return problem;
     }
     has_read_ = true;

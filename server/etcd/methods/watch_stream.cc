@@ -124,8 +124,8 @@ Awaitable<Result<fsm::TxnReading>> WatchStream::read_revisions(Consistency consi
 }
 
 Task WatchStream::create(const etcdserverpb::WatchCreateRequest& request) {
-    const Result<fsm::TxnReading> revisions = co_await read_revisions(
-        call_.needs_leader ? Consistency::linearizable : Consistency::local);
+    const auto consistency = call_.needs_leader ? Consistency::linearizable : Consistency::local;
+    const Result<fsm::TxnReading> revisions = co_await read_revisions(consistency);
     if (!revisions) {
         co_return refuse_watch(revisions.error());
     }

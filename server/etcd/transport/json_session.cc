@@ -316,7 +316,8 @@ Task JsonSession::send_response() {
     std::string head;
     append_head(response, head);
     const std::string body = std::move(response.body);
-    co_await send(head, exchange_.wants_body ? body : std::string_view());
+    const std::string_view sent = exchange_.wants_body ? body : std::string_view();
+    co_await send(head, sent);
 }
 
 void JsonSession::log(std::size_t bytes) {

@@ -157,7 +157,8 @@ Task serve_call(IncomingCall incoming) {
         if (input == Input::complete) {
             break;
         }
-        co_await (input == Input::needs_token ? steps.authenticate() : steps.receive_body());
+        auto step = input == Input::needs_token ? steps.authenticate() : steps.receive_body();
+        co_await std::move(step);
     }
     if (steps.is_ok() && transport.body().size() > small_buffer_bytes_max) {
         co_await steps.wait_for_memory();

@@ -272,8 +272,8 @@ Awaitable<HttpResponse> delete_token(ApiRequest& request) {
 
 Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
     const Caller& caller = request.context.caller;
-    const Result<ClusterStatus> status = co_await request.call(
-        GetHomeStatus{caller.is_tenant() ? caller.store_id() : fsm::default_store_id});
+    const fsm::StoreId home = caller.is_tenant() ? caller.store_id() : fsm::default_store_id;
+    const Result<ClusterStatus> status = co_await request.call(GetHomeStatus{home});
     if (!status) {
         co_return status.error();
     }

@@ -48,8 +48,8 @@ Procedure<Failure> ClusterAccess::confirm(fsm::TokenId administrator, std::int64
     for (const std::int64_t arrived_ns = node_.clock.steady_ns(); lease_end_ns_ <= arrived_ns;) {
         const auto has_ended = [this, count = renewal_count_] { return renewal_count_ != count; };
         renew_lease();
-        if (!co_await node_.procedures.until(has_ended, deadline_ns) ||
-            renewal_failure_ == Failure::no_leader) {
+        const bool is_in_time = co_await node_.procedures.until(has_ended, deadline_ns);
+        if (!is_in_time || renewal_failure_ == Failure::no_leader) {
             co_return Failure::no_leader;
         }
         if (renewal_failure_ == Failure::stuck) {
@@ -91,7 +91,8 @@ Procedure<bool> ClusterAccess::run(Asked<Write>& asked) {
     const v1::TokenCommand& change = command.tokens();
     const bool locks_out = may_lock_out(command, node_.metadata.tokens().visible().get());
     const bool binds = change.create_size() == 1 && !change.create(0).certificate().empty();
-    if (!co_await (binds ? bind(asked, command) : pass_on(asked, command))) {
+    Procedure<bool> write = binds ? bind(asked, command) : pass_on(asked, command);
+    if (!co_await write) {
         co_return false;
     }
     if (locks_out && asked.store == ClusterMetadata::group()) {
@@ -144,7 +145,8 @@ Procedure<bool> ClusterAccess::bind(Asked<Write>& asked, v1::Command command) {
 Procedure<bool> ClusterAccess::change_name(Asked<Write>& asked, v1::Command command) {
     const bool releases =
         command.store().certificate_change().action() == v1::CertificateChange::RELEASE;
-    if (!co_await (releases ? release(asked, command) : pass_on(asked, command))) {
+    Procedure<bool> write = releases ? release(asked, command) : pass_on(asked, command);
+    if (!co_await write) {
         co_return false;
     }
     const auto is_known = [&, index = asked.served.index] {

@@ -56,8 +56,8 @@ Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
                 const Replica* const replica = node_.stores.replica_of(each.first);
                 return replica == nullptr || replica->core().handed_out_commit() >= each.second;
             };
-            if (!co_await node_.procedures.until(is_applied, until_ns) ||
-                round.unconfirmed.contains(each.first)) {
+            const bool is_in_time = co_await node_.procedures.until(is_applied, until_ns);
+            if (!is_in_time || round.unconfirmed.contains(each.first)) {
                 confirmed_utc_ns.erase(each.first);
             }
         }
@@ -67,9 +67,8 @@ Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
         const auto is_applied = [&, index = core.commit_index()] {
             return core.handed_out_commit() >= std::min(index, core.commit_index());
         };
-        asked.failure = co_await node_.procedures.until(is_applied, asked.deadline_ns)
-                            ? Failure::none
-                            : Failure::timeout;
+        const bool is_in_time = co_await node_.procedures.until(is_applied, asked.deadline_ns);
+        asked.failure = is_in_time ? Failure::none : Failure::timeout;
     }
     for (const fsm::StoreEntry* const store : node_.metadata.published()) {
         asked.answer.push_back(node_.health.status_of(*store));
@@ -153,8 +152,9 @@ Procedure<bool> StoreAdmin::run(Asked<ChangeStore>& asked) {
     update.mutable_update()->set_id(store.id);
     update.mutable_update()->set_max_bytes(query.max_bytes);
     store.max_bytes = query.remove ? store.max_bytes : query.max_bytes;
-    const bool is_done = co_await (query.remove ? remove(change, store.id, query.force)
-                                                : node_.catalog.commit(change, update));
+    Procedure<bool> work =
+        query.remove ? remove(change, store.id, query.force) : node_.catalog.commit(change, update);
+    const bool is_done = co_await work;
     asked.answer.store = node_.health.status_of(store);
     co_return is_done;
 }

@@ -80,8 +80,9 @@ Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
         asked.deadline_ns = node_.procedures.now_ns() + restore_ns_max;
         creation->upload = uploads_.take(query.upload);
     }
-    const bool is_created = co_await (query.dry_run_bytes ? dry_run(*creation, *query.dry_run_bytes)
-                                                          : create(*creation));
+    Procedure<bool> work =
+        query.dry_run_bytes ? dry_run(*creation, *query.dry_run_bytes) : create(*creation);
+    const bool is_created = co_await work;
     if (!creation->upload.path.empty()) {
         uploads_.remove(creation->upload.path);
     }
@@ -325,9 +326,9 @@ Procedure<bool> StoreCreator::freeze_replaced(Creation& creation) {
     if (creation.plan.tokens) {
         freeze.set_tokens_digest(fsm::digest_of_tokens(*creation.plan.tokens));
     }
-    co_return co_await node_.catalog.freeze(creation, replaced, freeze,
-                                            creation.request.deadline_ns) ||
-        creation.fail_without_effect();
+    const bool is_frozen =
+        co_await node_.catalog.freeze(creation, replaced, freeze, creation.request.deadline_ns);
+    co_return is_frozen || creation.fail_without_effect();
 }
 
 Procedure<bool> StoreCreator::publish(Creation& creation) {

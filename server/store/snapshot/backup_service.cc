@@ -147,9 +147,11 @@ void BackupService::hand_out(Backup& backup) const {
 
 Procedure<> BackupService::send(Backup& backup) {
     const std::shared_ptr<File> file = backup.file;
-    while (co_await context_.procedures.until([&] {
-        return backup.reading || backup.download.expired();
-    }) && backup.reading) {
+    const auto has_news = [&] { return backup.reading || backup.download.expired(); };
+    while (co_await context_.procedures.until(has_news)) {
+        if (!backup.reading) {
+            break;
+        }
         const std::uint64_t number = backup.reading->query.number;
         const auto read_piece = [file, number] {
             file->error = file_error_of(file->reader->read_piece(number, file->piece));

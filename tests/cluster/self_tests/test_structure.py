@@ -42,12 +42,13 @@ def test_typescript_has_no_import_cycle():
         assert "import cycle" in problems_of({CLIENT + "a.ts": form % "./b.js", CLIENT + "b.ts": form % "./a.js"})
 
 
-def test_an_await_in_a_conditional_operand_is_found():
+def test_an_await_beside_a_conditional_operator_is_found():
     find = runpy.run_path(str(Path(harness.ROOT, "tests/check_structure")))["conditional_awaits"]
-    for code in ("a = b ? co_await c() : d;", "co_return a ? b : co_await c();", "while (a && co_await b()) {}",
-                 "a = b ||\n    !co_await c();", "a = b ? Pair{1, f(co_await c())} : d;", "a = f(')') && co_await b();"):
+    for code in ("a = b ? co_await c() : d;", "co_return co_await (a ? b() : c());", "while (a && co_await b()) {}",
+                 "a = b ||\n    !co_await c();", "co_await f({1, a ? *a : b});", "a = f(')') && co_await b();",
+                 "if (co_await f([] { g(); }) && a) {}"):
         assert list(find(code)) == [code.count("\n") + 1], code
-    for code in ("a = co_await (b ? c() : d());", "if (co_await a() && b) {}", "if (a && b) { co_await c(); }",
-                 "f(a || b); co_await c();", 'auto&& a = f(" && ", co_await b());', "// a && b\nco_await c();",
-                 "a = b && f([] { co_await c(); });"):
+    for code in ("if (a && b) { co_await c(); }", "f(a || b); co_await c();", 'auto&& a = f(" && ", co_await b());',
+                 "// a && b\nco_await c();", "co_await until([&] { return a && b; });",
+                 "if (a && b) {\n}\nco_await c();", "if (a && b) {\n} else if (co_await c()) {\n}"):
         assert not list(find(code)), code
