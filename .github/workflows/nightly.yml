@@ -47,7 +47,7 @@ jobs:
         uses: actions/upload-artifact@v6
         with:
           name: fuzz-${{ strategy.job-index }}
-          path: build/fuzz/*/*-*
+          path: build-fuzz/fuzz/*/*-*
           if-no-files-found: ignore
 
   speed:

@@ -1,6 +1,7 @@
 # Programs that libFuzzer feeds; tests/fuzz/run.py builds and runs them. Compiled apart from everything else, with
 # sanitizers and coverage, from the sources they need and no more: these lists say what is fuzzed.
-if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
+# Only Clang can build them. With GCC, they are declared all the same, so that the linter finds their arguments.
+if get_option('b_sanitize') == 'none'
   fuzz_compile_arguments = [
     '-fsanitize=fuzzer-no-link,address,undefined',
     '-fno-sanitize-recover=all',
@@ -47,6 +48,8 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
       '../../raft/peers/name_lookup.cc',
       '../../raft/peers/tls.cc',
       '../../raft/peers/tls_chain.cc',
+      '../../raft/peers/tls_output.cc',
+      '../../raft/peers/tls_peer_names.cc',
       '../../server/store/backend.cc',
       '../../server/observe/access_log.cc',
       '../../server/observe/gateway_statistics.cc',

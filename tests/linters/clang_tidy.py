@@ -58,6 +58,14 @@ def digest(path):
     return hashlib.sha256("\0".join(texts).encode()).hexdigest()
 
 
+def for_clang(arguments):
+    """Without the precompiled header of GCC, which Clang can't read."""
+    if "-fpch-preprocess" not in arguments:
+        return arguments
+    at = arguments.index("-fpch-preprocess")  # -include and the header follow it
+    return arguments[:at] + arguments[at + 3:]
+
+
 def translation_units(build_directory):
     """A Batch for each run of the compiler. With unity=on, Meson generates files that include several sources."""
     listed = subprocess.run(["meson", "introspect", "--targets", build_directory], check=True, capture_output=True)
@@ -65,7 +73,7 @@ def translation_units(build_directory):
               if "compiler" in group]  # newer versions of Meson also list the linker
     together, alone = [], []
     for target, group in groups:
-        arguments = [*group["compiler"], *group["parameters"]]
+        arguments = for_clang([*group["compiler"], *group["parameters"]])
         together += [Batch([path], arguments, True) for path in target["extra_files"]]  # for tests/join_tests.py
         for generated in group.get("generated_sources", []):
             if "-unity" in generated:
