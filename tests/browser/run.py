@@ -13,6 +13,7 @@ import contextlib
 import json
 import multiprocessing
 import os
+import runpy
 import shutil
 import signal
 import subprocess
@@ -233,9 +234,9 @@ def main():
     options.browser = find_browser()
     if options.screenshots and not options.browser:
         sys.exit("--screenshots needs Chromium; put it in PATH, or set CHROMIUM")
-    if not shutil.which("node") or not shutil.which("npm"):
+    if problem := runpy.run_path(os.path.join(DASHBOARD, "bundle"))["node_problem"]():
         verdict = "FAIL" if options.require_tools else "SKIP"
-        print(f"{verdict} browser: the dashboard and the JavaScript client: Node.js and npm are not installed")
+        print(f"{verdict} browser: the dashboard and the JavaScript client: {problem}")
         print(Results.of(verdict))
         return 1
     clusters.binary = os.path.abspath(options.binary)
