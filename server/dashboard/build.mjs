@@ -5,11 +5,10 @@
 // CAIRN_MANUAL_URL, if that variable is set.
 import { build } from "esbuild";
 import { copyFile, mkdir, readFile, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import subsetFont from "subset-font";
 
-const here = dirname(fileURLToPath(import.meta.url));
+const here = import.meta.dirname;
 const output = process.argv[2];
 if (!output) {
   console.error("usage: build.mjs OUTPUT_DIRECTORY");
@@ -41,7 +40,7 @@ const options = {
   bundle: true,
   minify: true,
   format: "esm",
-  target: ["es2021"],
+  target: ["es2025"],
   jsx: "automatic",
   jsxImportSource: "preact",
   // The page asks for the font by this name before the style sheet has come (index.html).

@@ -6,9 +6,9 @@ import { createRequire } from "node:module";
 import { CairnError } from "cairn-client";
 import { longScenario, scenario, startCluster } from "./harness.mjs";
 
-const strict_tsc = [`${process.env.DASHBOARD}/node_modules/typescript/bin/tsc`, "--strict", "--skipLibCheck", "--target", "es2022"];
-// Node.js 18 and Jest can't require an ES module.
-const as_in_18 = process.features.require_module ? ["--no-experimental-require-module"] : [];
+const strict_tsc = [`${process.env.DASHBOARD}/node_modules/typescript/bin/tsc`, "--strict", "--skipLibCheck", "--target", "es2025"];
+// By default, Jest can't require an ES module.
+const as_in_jest = "--no-require-module";
 
 function node(...command) {
   const { status, stdout, stderr } = spawnSync(process.execPath, command, { encoding: "utf8" });
@@ -17,7 +17,7 @@ function node(...command) {
 }
 
 scenario("client package: it loads with require(), and its errors match the imported class", async () => {
-  assert.equal(node(...as_in_18, "-p", 'typeof require("cairn-client").connect'), "function\n");
+  assert.equal(node(as_in_jest, "-p", 'typeof require("cairn-client").connect'), "function\n");
   const required = createRequire(import.meta.url)("cairn-client");
   assert.ok(new required.CairnError("", { code: "INTERNAL" }) instanceof CairnError);
   assert.ok(!(new Error() instanceof CairnError));
@@ -29,7 +29,7 @@ longScenario("client package: TypeScript compiles a program for CommonJS", async
   const program = `import { connect } from "cairn-client"; connect("${base}").get("k").then((found) => console.log(found));`;
   writeFileSync("commonjs/use.cts", program);
   for (const module of ["node16", "commonjs"]) node(...strict_tsc, "--module", module, "commonjs/use.cts");
-  assert.equal(node(...as_in_18, "commonjs/use.cjs"), "null\n");
+  assert.equal(node(as_in_jest, "commonjs/use.cjs"), "null\n");
 });
 
 scenario("client package: the manual's programs pass strict TypeScript", async () => {
@@ -47,8 +47,8 @@ scenario("client package: the manual's programs pass strict TypeScript", async (
   assert.ok(programs.size >= 7, "the examples were found");
   mkdirSync("manual", { recursive: true });
   for (const [file, code] of programs) writeFileSync(file, code);
-  node(...strict_tsc, "--module", "nodenext", "--noEmit", ...programs.keys());
+  node(...strict_tsc, "--module", "nodenext", "--types", "node", "--noEmit", ...programs.keys());
   // `tsc --init` sets this option. The types of OpenFeature's own packages don't pass it.
   const ours = [...programs].filter(([, code]) => !code.includes("@openfeature/")).map(([file]) => file);
-  node(...strict_tsc, "--exactOptionalPropertyTypes", "--module", "nodenext", "--noEmit", ...ours);
+  node(...strict_tsc, "--exactOptionalPropertyTypes", "--module", "nodenext", "--types", "node", "--noEmit", ...ours);
 });

@@ -1,12 +1,13 @@
 // Compiles the package as ES modules and as CommonJS: build.mjs [OUTPUT_DIRECTORY [PATH_OF_TSC]].
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const here = dirname(fileURLToPath(import.meta.url));
-const [output = join(here, "dist"), compiler = createRequire(import.meta.url).resolve("typescript/bin/tsc")] = process.argv.slice(2);
+const here = import.meta.dirname;
+// TypeScript's package doesn't export its program.
+const installedCompiler = () => fileURLToPath(new URL("bin/tsc", import.meta.resolve("typescript/package.json")));
+const [output = join(here, "dist"), compiler = installedCompiler()] = process.argv.slice(2);
 
 /** @param {string[]} options */
 function compile(...options) {
@@ -15,6 +16,7 @@ function compile(...options) {
 }
 
 compile("--outDir", output);
-compile("--outDir", join(output, "commonjs"), "--module", "commonjs", "--moduleResolution", "node10", "--noCheck");
+// For Jest, which has its own require() and needs a flag to load ES modules.
+compile("--outDir", join(output, "commonjs"), "--module", "commonjs", "--moduleResolution", "bundler", "--noCheck");
 // Node.js and TypeScript take a file's format from the nearest package.json.
 writeFileSync(join(output, "commonjs", "package.json"), '{ "type": "commonjs" }\n');

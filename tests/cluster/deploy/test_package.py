@@ -336,7 +336,7 @@ def test_npm_package(make_cluster, directory):
     with open(os.path.join(directory, "use.mts"), "w", encoding="utf-8") as file:
         file.write(USE_OF_CLIENT % json.dumps(url))
     for command in (["npm", "install", "--prefix", ".", "--offline", "--no-audit", package],
-                    ["node", compiler, "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "use.mts"],
+                    ["node", compiler, "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2025", "use.mts"],
                     ["node", "use.mjs"]):
         ended = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
         assert ended.returncode == 0, ended

@@ -1,7 +1,8 @@
 // Downloads a backup: through a link, or with the token that the node wants.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { withToken } from "cairn-client/attempt";
 import { inStore } from "cairn-client/requests";
+import { useCleanup } from "../base/cleanup";
 import { confirmBackupRequest, type Cluster } from "../connection/api";
 import { ageMs } from "../connection/clock";
 import { isNodeReady, obstacleOf } from "../connection/problems";
@@ -52,7 +53,7 @@ function DownloadBackup({ base, cluster, onClose, onDownloaded }: Common & { onD
   const has_others = useStore(connection).has_stores && manages_cluster;
   const [saved, setSaved] = useState("");
   const running = useRef<AbortController | null>(null);
-  useEffect(() => () => running.current?.abort(), []);
+  useCleanup(() => running.current?.abort());
 
   const openLink = async () => {
     // A refusal would otherwise be a file, or stand where this page was.

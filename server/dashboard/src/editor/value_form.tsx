@@ -1,7 +1,8 @@
 // The form of an edit: the text of the value, how long it lasts, and what is wrong with it.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import type { Bytes, Value } from "cairn-client/values";
 import { hasHiddenSpace, visibleLine, visibleName } from "../base/bytes";
+import { useCleanup } from "../base/cleanup";
 import { CommentField, isCommentValid } from "../parts/comment";
 import { Question } from "../parts/dialog";
 import { useLacksLeader, waiting_text } from "../connection/leader";
@@ -129,7 +130,7 @@ function useCheckedSave(edit: ValueEdit, onSaved: Props["onSaved"]) {
   const [doubt, setDoubt] = useState<Finding | null>(null);
   const [is_checking, setChecking] = useState(false);
   const is_shown = useRef(true);
-  useEffect(() => () => (is_shown.current = false), []);
+  useCleanup(() => (is_shown.current = false));
   const save = async () => {
     setDoubt(null);
     const is_saved = await edit.save();

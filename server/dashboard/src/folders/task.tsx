@@ -1,5 +1,6 @@
 // What the dialogs of a folder share: work that takes several requests, its progress, and the same as a command.
 import { useEffect, useRef, useState } from "preact/hooks";
+import { useCleanup } from "../base/cleanup";
 import { count } from "../base/format";
 import { useStore } from "../base/store";
 import { problemText } from "../connection/api";
@@ -28,7 +29,7 @@ export function useTask(): Task {
   const [state, setState] = useState(idle);
   const running = useRef<AbortController | null>(null);
   const stop = () => running.current?.abort(new Error("Stopped."));
-  useEffect(() => stop, []);
+  useCleanup(stop);
   const start: Task["start"] = async (work) => {
     stop();
     const abort = new AbortController();

@@ -32,7 +32,7 @@ export function Release({ row, onClose }: Props) {
       if (error.currentIndex) {
         setStage("changed");
         const holder = lock ? ", and may have another holder" : "";
-        throw new Error(`Nothing was ${done}: it was written meanwhile${holder}. Check it first.`);
+        throw new Error(`Nothing was ${done}: it was written meanwhile${holder}. Check it first.`, { cause: error });
       }
       outcome = `It was already ${done} or has expired.`;
     }

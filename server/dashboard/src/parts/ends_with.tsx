@@ -98,7 +98,7 @@ function hasMore(now: Ends, seen: Ends | undefined): boolean {
  * Give `key` and `seen` to EndsWith, and call check() before the deletion: it throws if more would end than was shown.
  */
 export function useTiedCheck(deleted: DeletionTarget) {
-  const seen = useRef<Ends | "unlisted">();
+  const seen = useRef<Ends | "unlisted">(undefined);
   const [key, setKey] = useState(0);
   const check = async (signal = new AbortController().signal) => {
     const shown = seen.current;

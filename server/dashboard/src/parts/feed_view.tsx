@@ -2,6 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { visibleLine, visibleName } from "../base/bytes";
+import { useCleanup } from "../base/cleanup";
 import { connection } from "../connection/connection";
 import type { FeedState } from "../connection/feed";
 import { useKey } from "../base/keys";
@@ -52,11 +53,11 @@ const typing_pause_ms = 150;
 function SearchField({ place, is_empty }: Pick<BarProps, "place" | "is_empty">) {
   const [typed, setTyped] = useState(place.search);
   const field = useRef<HTMLInputElement>(null);
-  const timer = useRef<ReturnType<typeof setTimeout>>();
+  const timer = useRef<ReturnType<typeof setTimeout>>(undefined);
   useEffect(() => {
     if (place.search !== typed.trim()) setTyped(place.search);
   }, [place.search]);
-  useEffect(() => () => clearTimeout(timer.current), []);
+  useCleanup(() => clearTimeout(timer.current));
   // A value that matches later must not open unasked.
   useLayoutEffect(() => void (is_empty && dropSearchKeys()));
   useLayoutEffect(() => dropSearchKeys, []);

@@ -16,7 +16,7 @@ const touch_rest_ms = 5000;
 /** The hold ends when the view shows another `list`, and when this page changes something. */
 export function useHold(list: object): Hold {
   const [by, setBy] = useState<"pointer" | "touch" | "keys" | null>(null);
-  const timer = useRef<ReturnType<typeof setTimeout>>();
+  const timer = useRef<ReturnType<typeof setTimeout>>(undefined);
   useLayoutEffect(() => setBy(null), [list]);
   useEffect(() => {
     const unsubscribe = own_writes.subscribe(() => setBy(null));

@@ -1,6 +1,6 @@
 // What is open beside a list; on a phone in front of it. Escape closes it.
 import type { ComponentChildren } from "preact";
-import { useEffect } from "preact/hooks";
+import { useCleanup } from "../base/cleanup";
 import { useKey } from "../base/keys";
 import { keepFocus } from "./list_focus";
 import { Sign } from "./sign";
@@ -22,7 +22,7 @@ function keepFocusAfterPanel(): void {
 
 export function SidePanel({ title, heading, actions, onClose, children }: Props) {
   useKey("Escape", onClose);
-  useEffect(() => () => void setTimeout(keepFocusAfterPanel), []);
+  useCleanup(() => setTimeout(keepFocusAfterPanel));
   return (
     <aside class="side-panel" aria-label={title}>
       <header>

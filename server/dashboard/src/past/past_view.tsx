@@ -1,6 +1,7 @@
 // A folder as it was at an earlier moment. Nothing in it can be edited, but the folder can be reverted to it.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { withQuery } from "cairn-client/requests";
+import { useCleanup } from "../base/cleanup";
 import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { curlLine } from "../connection/curl";
@@ -199,8 +200,8 @@ export function PastView({ place }: { place: Place }) {
   useEffect(() => {
     if (document.activeElement === document.body) document.getElementById("main")?.focus();
   }, [at]);
-  const pinning = useRef<AbortController>();
-  useEffect(() => () => pinning.current?.abort(), [at]);
+  const pinning = useRef<AbortController>(undefined);
+  useCleanup(() => pinning.current?.abort(), [at]);
   const choose = async (moment: string) => {
     pinning.current?.abort();
     const { signal } = (pinning.current = new AbortController());

@@ -98,7 +98,9 @@ export function DeleteStoreDialog({ store, onClose }: Props) {
       if (!hasReason(error, "store_not_empty")) throw error;
       await loadStores();
       setValues(all_stores.get().stores.find((each) => each.name === name)?.values ?? 0);
-      throw new Error("The store is no longer empty, so it was kept. To delete it with its values, click Delete again.");
+      throw new Error("The store is no longer empty, so it was kept. To delete it with its values, click Delete again.", {
+        cause: error,
+      });
     }
     return "Store deleted.";
   };

@@ -1,8 +1,9 @@
 // Creates an access token and shows it, once. The first one turns authentication on.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { BaseClient } from "cairn-client/client";
 import { CairnError } from "cairn-client/error";
 import { withQuery, type Request } from "cairn-client/requests";
+import { useCleanup } from "../base/cleanup";
 import { createTokenRequest, revokeTokenRequest, type NewToken } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
@@ -132,7 +133,7 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
   const objectToLeaving = () => (is_sent ? setCancelled(true) : setWarned(true));
   useQuestionOnLeaving(is_sent, () => setCancelled(true));
   useQuestionOnLeaving(is_uncopied, () => setWarned(true));
-  useEffect(() => () => void (first && session.update({ shows_first_token: false })), []);
+  useCleanup(() => first && session.update({ shows_first_token: false }));
 
   const create = async () => {
     if (!draft.name.trim()) throw new Error("Enter a name.");

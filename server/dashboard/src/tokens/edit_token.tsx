@@ -64,10 +64,11 @@ export function EditTokenDialog({ token, onClose }: { token: Token; onClose(): v
       if (!hasStatus(error, 412) && !hasStatus(error, 404)) throw error;
       const { tokens } = (await cairn.request(tokensRequest())) as { tokens: Token[] };
       const current = tokens.find(({ id }) => id === token.id);
-      if (!current) throw new Error("The token was revoked or has expired.");
+      if (!current) throw new Error("The token was revoked or has expired.", { cause: error });
       setShown(current);
       throw new Error(
         "The token has changed since you opened it. Check its current access and expiry above, then save again.",
+        { cause: error },
       );
     }
     // It may be the token of this session.

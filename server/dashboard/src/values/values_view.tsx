@@ -2,6 +2,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { setRequest, streamPath, withQuery } from "cairn-client/requests";
 import { visibleName } from "../base/bytes";
+import { useCleanup } from "../base/cleanup";
 import { ChangedCell } from "../parts/changed_cell";
 import { connection } from "../connection/connection";
 import { copyAndTell } from "../parts/copy";
@@ -143,10 +144,10 @@ const follow_after_ms = 120;
 function useOpening(place: Place, rows: RowList) {
   const [selected, setSelected] = useCurrentRow(place.name, null);
   const [takes_focus, setTakesFocus] = useState(false);
-  const timer = useRef<ReturnType<typeof setTimeout>>();
+  const timer = useRef<ReturnType<typeof setTimeout>>(undefined);
   /** The next list goes on with the keys. */
   const entered = useRef(false);
-  useEffect(() => () => clearTimeout(timer.current), []);
+  useCleanup(() => clearTimeout(timer.current));
   const enter = (prefix: string, from: string | null) => {
     setSelected(from === null ? null : { name: from, index: from.endsWith("/") ? 0 : 1 });
     entered.current = true;
