@@ -1,6 +1,7 @@
 // The main path in the system's Firefox, which Playwright drives by WebDriver BiDi.
 import { existsSync } from "node:fs";
-import { firefox } from "playwright-core";
+// Since 1.65, Playwright always sends emulation.setMediaFeaturesOverride, which Firefox 153 ESR lacks.
+import { firefox } from "playwright-firefox-esr";
 import { equal, field, MissingTool, open, panel, row, scenario, startCluster, toast, until } from "./harness.mjs";
 
 function findFirefox() {

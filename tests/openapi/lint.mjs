@@ -31,7 +31,7 @@ function compile(document) {
 
 async function generateClient(document) {
     writeFileSync('api.ts', astToString(await openapiTS(document)));
-    const options = ['--strict', '--noEmit', '--skipLibCheck', '--target', 'es2022', '--module', 'nodenext'];
+    const options = ['--strict', '--noEmit', '--skipLibCheck', '--target', 'es2024', '--module', 'nodenext'];
     const compiled = spawnSync('node', ['node_modules/typescript/bin/tsc', ...options, 'client.ts'], { encoding: 'utf8' });
     assert.equal(compiled.status, 0, compiled.stdout);
 }
