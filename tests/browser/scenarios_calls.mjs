@@ -65,14 +65,14 @@ scenario("client calls: a response for another name, or without content, is retr
   assert.equal((await mocked(async () => new Response(bodies.shift())).get("k")).value, "v");
 });
 
-scenario("client calls: any number share one listener on a signal", async () => {
+scenario("client calls: any number share a signal, and add no listener to it", async () => {
   const stop = new AbortController();
   const cairn = mocked((_, { signal }) => sleep(60_000, null, { signal }));
   const calls = Array.from({ length: 30 }, () => assert.rejects(cairn.get("k", { signal: stop.signal }), /stop/));
   const count = getEventListeners(stop.signal, "abort").length;
   stop.abort(new Error("stop"));
   await Promise.all(calls);
-  assert.deepEqual([count, getEventListeners(stop.signal, "abort").length], [1, 0]);
+  assert.deepEqual([count, getEventListeners(stop.signal, "abort").length], [0, 0]);
 });
 
 scenario("client calls: an empty token means none, and errors show no secret", async () => {

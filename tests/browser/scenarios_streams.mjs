@@ -104,7 +104,7 @@ scenario("client streams: after a new cluster's gap, changed and vanished values
   same([events.asked.at(-1).query.cursor ?? "none", synced_count], ["none", 1], "the cursor, and calls of onSynced");
 });
 
-/** As in Node.js 22: a failed handshake fires `error` and no `close`, and so does closing it then. */
+/** Fires `error` and no `close`, as Chromium does for a blocked socket. Closing it fires `error` again. */
 class RefusedSocket {
   constructor(_url, protocols) {
     if (protocols.some((protocol) => /\s/.test(protocol))) throw new SyntaxError("Invalid Sec-WebSocket-Protocol value");

@@ -1,30 +1,26 @@
 // One exchange with one node, and when to give it up.
-import { onAbort } from "./abort.js";
 
 const step_ms = 1000;
 // A longer timer would fire at once.
 const timer_ms_max = 2 ** 31 - 1;
 
+/** Node.js prints a warning for a negative delay. */
+const timerDelay = (delay_ms: number) => Math.max(0, Math.min(delay_ms, timer_ms_max));
+
 /** Ends when its time is over, or when one of the given signals aborts. */
 export class Attempt {
   private readonly controller = new AbortController();
-  private readonly forget: (() => void)[] = [];
-  readonly signal = this.controller.signal;
+  readonly signal: AbortSignal;
   /** unlessSilent() has ended it. */
   was_silent = false;
 
-  // AbortSignal.any() would need Node.js 20.3.
   constructor(...others: (AbortSignal | undefined)[]) {
-    for (const other of others) {
-      const abort = () => this.controller.abort(other?.reason);
-      if (other?.aborted) abort();
-      this.forget.push(onAbort(other, abort));
-    }
+    this.signal = AbortSignal.any([this.controller.signal, ...others.filter((other) => !!other)]);
   }
 
   /** Aborts `signal` if `work` takes longer. `work` must end when `signal` aborts. */
   async within<T>(limit_ms: number, work: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => this.controller.abort(new Error("The node did not respond in time.")), Math.min(limit_ms, timer_ms_max));
+    const timer = setTimeout(() => this.controller.abort(new Error("The node did not respond in time.")), timerDelay(limit_ms));
     try {
       return await work;
     } finally {
@@ -57,7 +53,6 @@ export class Attempt {
 
   /** Closes the connection if the response isn't complete. */
   end(): void {
-    for (const forget of this.forget) forget();
     this.controller.abort();
   }
 }
@@ -68,6 +63,12 @@ export function stopwatch(): () => number {
   return () => Math.max(performance.now() - steady, Date.now() - wall);
 }
 
+/** Calls `callback` when the signal aborts, unless it has already. Returns a function that cancels this. */
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  signal?.addEventListener("abort", callback);
+  return () => signal?.removeEventListener("abort", callback);
+}
+
 /** Ends early when the signal aborts. */
 export function pause(duration_ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((done) => {
@@ -76,7 +77,7 @@ export function pause(duration_ms: number, signal?: AbortSignal): Promise<void> 
       forget();
       done();
     };
-    const timer = setTimeout(end, Math.min(duration_ms, timer_ms_max));
+    const timer = setTimeout(end, timerDelay(duration_ms));
     const forget = onAbort(signal, end);
     if (signal?.aborted) end();
   });

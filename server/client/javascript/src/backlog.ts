@@ -66,7 +66,7 @@ export class Backlog {
     const synced_at = this.entries.indexOf("synced");
     const batch = this.entries.slice(0, synced_at < 0 ? undefined : synced_at) as Entry[];
     this.batch_left = batch.length;
-    while (batch[batch.length - 1]?.update.more) batch.pop();
+    while (batch.at(-1)?.update.more) batch.pop();
     const newest = new Map(batch.map((entry) => [entry.update.name, entry]));
     if (newest.size === batch.length) return;
     const kept: Entry[] = [];

@@ -1,5 +1,5 @@
 // A WebSocket to /v1/stream for one command at a time. It isn't shared, because closing it withdraws a command.
-import { onAbort } from "./abort.js";
+import { onAbort } from "./attempt.js";
 import { parseJson, toJson } from "./names.js";
 import type { SocketPool } from "./socket_pool.js";
 

@@ -1,7 +1,6 @@
 // Locks and leader election, with the same rules and defaults as `cairn lock` and `cairn elect`.
-import { onAbort } from "./abort.js";
 import { a_text, check } from "./arguments.js";
-import { Attempt, pause, stopwatch } from "./attempt.js";
+import { Attempt, onAbort, pause, stopwatch } from "./attempt.js";
 import { CairnError, hasStatus, isMissingValue, maySucceedLater } from "./error.js";
 import { round_ms, Waiter, type Claim } from "./lock_queue.js";
 import type { CallOptions, Nodes } from "./nodes.js";

@@ -36,7 +36,7 @@ export function nameOf(binary: string): string {
 }
 
 export function isText(text: string): boolean {
-  return !/\p{Surrogate}/u.test(text);
+  return text.isWellFormed();
 }
 
 /** Whether some bytes give this string. Any other would come back from a node as another name. */

@@ -3,6 +3,7 @@ import { a_string, an_array, ArgumentError, check } from "./arguments.js";
 import { Attempt, pause, stopwatch, withToken, type TokenSource } from "./attempt.js";
 import { Barrier } from "./barrier.js";
 import { CairnError, errorOf, isMissingValue, isTemporary } from "./error.js";
+import { fetchOverHttp1 } from "./http1.js";
 import { fetchKeepingMethod } from "./redirects.js";
 import { inStore, withQuery, type Request } from "./requests.js";
 import { readJson, type Reader } from "./responses.js";
@@ -131,10 +132,9 @@ export function spreadPause(round: number): number {
   return roundPause(round) * (0.5 + Math.random() / 2);
 }
 
-/** Unique, but not a secret. Node.js 18 has no global `crypto`. */
+/** Pages that are served over plain HTTP have no crypto.randomUUID(). */
 export function newKey(): string {
-  const random = () => Math.random().toString(36).slice(2);
-  return `${Date.now().toString(36)}-${random()}${random()}`;
+  return Array.from(crypto.getRandomValues(new BigUint64Array(2)), (half) => half.toString(36)).join("-");
 }
 
 function baseOf(endpoint: string): string {
@@ -234,7 +234,7 @@ export class Nodes {
   async fetch(url: string, init: RequestInit, token: string | undefined): Promise<Response> {
     const headers = { ...(init.headers as Record<string, string>), ...(token ? { Authorization: `Bearer ${token}` } : {}) };
     try {
-      return await fetchKeepingMethod(this.options.fetch ?? fetch, url, { ...init, headers, cache: "no-store" });
+      return await fetchKeepingMethod(this.options.fetch ?? fetchOverHttp1, url, { ...init, headers, cache: "no-store" });
     } catch (failure) {
       throw withOriginHint(url, failure);
     }

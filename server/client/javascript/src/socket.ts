@@ -43,7 +43,7 @@ export class SharedSocket {
       this.unsent = null;
     };
     socket.onmessage = ({ data }: MessageEvent<string>) => this.receive(data);
-    // In Node.js 22, no `close` follows a failed handshake.
+    // In Chromium, no `close` follows if the page's Content-Security-Policy forbids the connection.
     socket.onclose = socket.onerror = () => this.close();
   }
 

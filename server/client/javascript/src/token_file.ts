@@ -9,10 +9,11 @@ interface Files {
 
 const file_bytes_max = 16_384;
 
-async function readToken(path: string): Promise<string> {
-  // Bundlers for browsers must not resolve this module.
-  const specifier = ["node", "fs"].join(":");
-  const files = (await import(/* webpackIgnore: true */ /* @vite-ignore */ specifier)) as Files;
+function readToken(path: string): string {
+  // Bundlers for browsers would try to resolve an import.
+  const { process } = globalThis as { process?: { getBuiltinModule?(name: "node:fs"): Files } };
+  const files = process?.getBuiltinModule?.("node:fs");
+  if (!files) throw new Error("tokenFile needs Node.js");
   // These calls block, so that a burst of requests needs only one file descriptor.
   const status = files.statSync(path);
   if (!status.isFile()) throw new Error("it isn't a regular file");
@@ -30,9 +31,9 @@ function unreadable(path: string, { message }: Error): ArgumentError {
 /** Reads the file for each request. While it is missing or empty, as during a copy, the last token counts. */
 export function tokenOfFile(path: string): TokenSource {
   let last: string | undefined;
-  return async (refused) => {
+  return (refused) => {
     try {
-      last = await readToken(path);
+      last = readToken(path);
     } catch (error) {
       if (last === undefined) throw unreadable(path, error as Error);
     }
