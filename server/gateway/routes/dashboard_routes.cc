@@ -16,7 +16,7 @@ namespace {
 constexpr std::string_view plain_page =
     "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\"><title>Cairn</title></head>"
     "<body><h1>Cairn</h1><p>This node is running, but it was built without the dashboard. To get "
-    "the dashboard, install Node.js and npm, then build Cairn again with "
+    "the dashboard, install Node.js 26 and npm, then build Cairn again with "
     "<code>-Ddashboard=enabled</code>.</p><ul>"
     "<li><a href=\"/v1/cluster\">Cluster status</a></li>"
     "<li><a href=\"/v1/values\">Values</a></li>"

@@ -334,7 +334,8 @@ def test_a_large_value_is_stored_once_and_every_reader_gets_it(make_cluster, dir
         assert [each["prev_value"]["value"] for each in found if "prev_value" in each] == [
             value for _, value in written[max(first - 4, 0):-4]]
         assert values_at(reader.client(), indexes[40], prefix="big/") == dict(written[:41])
-        with etcd.client(reader) as other, other.watch(start_revision=indexes[50], prev_kv=True, **etcd.prefix("big/")) as watch:
+        wanted = {"start_revision": indexes[50], "prev_kv": True, **etcd.prefix("big/")}
+        with etcd.client(reader) as other, other.watch(**wanted) as watch:
             assert [event["prev_kv"]["value"].decode() for event in watch.events(14)[:10]] == [
                 value for _, value in written[46:56]]
 
@@ -351,4 +352,5 @@ def test_a_large_value_is_stored_once_and_every_reader_gets_it(make_cluster, dir
         wait_until(lambda n=each: not any(contains(history_files(n), value) for _, value in written[:26]), 30, "the erasure")
         check(each, 30)
     assert node.client().request("POST", "/v1/undo", {"indexes": [deleted]}).status == 200
-    assert {each["name"]: each["value"] for each in pages(node.client(), "/v1/values", "values", prefix="big/")} == dict(written)
+    restored = pages(node.client(), "/v1/values", "values", prefix="big/")
+    assert {each["name"]: each["value"] for each in restored} == dict(written)
