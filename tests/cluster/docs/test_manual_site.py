@@ -43,6 +43,32 @@ await sample.call("a/b");
 [A folder](../../deploy/monitoring), [a file](../../proto/cairn/server/v1/stream.proto) and `[code](none.md)`.
 """
 
+# Runs the site's scripts on a page without elements. Prints each text that doesn't find a section with its word.
+TYPE_EACH_WORD = r"""
+const { readFileSync } = require("node:fs");
+const { runInThisContext } = require("node:vm");
+const inert = { addEventListener() {} };
+globalThis.window = globalThis;
+globalThis.document = { ...inert, getElementById: () => inert, querySelector: () => null };
+globalThis.lunr = require("./lunr/lunr.min.js");
+for (const name of ["sections.js", "manual.js"]) runInThisContext(readFileSync(name, "utf8"));
+
+const section_with = new Map(manual_sections.flatMap((section) =>
+  (`${section.title} ${section.text}`.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? []).map((word) => [word, section])));
+const missed = new Set();
+let typed = [];
+for (const [word, section] of [...section_with].sort(([a], [b]) => (a < b ? -1 : 1))) {
+  // The words are sorted, so the previous word has the results for the beginnings that they share.
+  typed = [...word].map((_, last, letters) => {
+    const text = letters.slice(0, last + 1).join("");
+    return typed[last]?.text === text ? typed[last] : { text, found: search(manual_sections, text) };
+  });
+  for (const { text, found } of typed) if (!found.includes(section)) missed.add(text);
+}
+const first = Object.fromEntries(process.argv.slice(1).map((text) => [text, search(manual_sections, text)[0]?.title]));
+console.log(JSON.stringify({ words: section_with.size, missed: [...missed], first }));
+"""
+
 
 def needs_mkdocs() -> None:
     needs("npm", "/usr/bin/python3")
@@ -142,6 +168,22 @@ def test_the_site_replaces_an_earlier_one_and_has_everything(directory: str) -> 
     assert '<span class="k">await</span>' in sample, "code is not highlighted"
     assert "await sample.call(" in (site / "assets/sections.js").read_text("utf-8"), "the search can't find code as typed"
     check_reference(site / "reference")
+
+
+def test_the_search_finds_each_word_after_each_of_its_letters(directory: str) -> None:
+    needs_mkdocs()
+    needs("node")
+    site = Path(directory, "site")
+    build(Path(harness.ROOT), site, 0)
+    in_first_title = {"authenti": "authentication", "certifica": "certificate", "installat": "installation",
+                      "--log-l": "--log-level", "renew certifica": "renew certificates",
+                      "certifica renew": "renew certificates", "restore a back": "restore a backup"}
+    report = json.loads(subprocess.run(["node", "-e", TYPE_EACH_WORD, "--", *in_first_title],
+                                       cwd=site / "assets", stdout=subprocess.PIPE, check=True).stdout)
+    assert report["words"] > 2000, report["words"]
+    assert not report["missed"], (len(report["missed"]), report["missed"][::len(report["missed"]) // 30 + 1])
+    for text, expected in in_first_title.items():
+        assert expected in report["first"].get(text, "").lower(), report["first"]
 
 
 def test_a_node_understands_the_example_of_each_route(make_cluster, directory: str) -> None:

@@ -6,6 +6,7 @@
 const loaded = window;
 const results_max = 30;
 const words_max = 20;
+const completion_weight = 0.3;
 
 /** @param {string} id */
 const part = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -25,13 +26,32 @@ function element(tag, text) {
 
 /** @type {any} */
 let index;
+/** @type {Map<string, string>} Each word of the manual, with its stem. The index has only the stems. */
+const stems = new Map();
+
+/** @param {string} word */
+function stemOf(word) {
+  // Porter's stemmer makes "ad" of these two.
+  return /^add(ing|ed)$/.test(word) ? "add" : String(loaded.lunr.stemmer(new loaded.lunr.Token(word)));
+}
+
+/** @param {string} word */
+function recordStem(word) {
+  const stem = stems.get(word) ?? stemOf(word);
+  stems.set(word, stem);
+  return stem;
+}
 
 /** @param {Section[]} sections */
 function makeIndex(sections) {
   // A name such as --log-level or cairn_raft_has_leader is found by its words.
   loaded.lunr.tokenizer.separator = /[^\p{L}\p{N}]/u;
   return loaded.lunr(/** @param {any} builder */ (builder) => {
-    builder.pipeline.remove(loaded.lunr.stopWordFilter); // options such as --to have these names
+    /** @param {any} token */
+    const stemmer = (token) => token.update(recordStem);
+    loaded.lunr.Pipeline.registerFunction(stemmer, "recordStem");
+    builder.pipeline.reset(); // keeps the stop words, because options such as --to have these names
+    builder.pipeline.add(stemmer);
     builder.field("title", { boost: 5 });
     builder.field("page");
     builder.field("text");
@@ -45,15 +65,39 @@ function makeIndex(sections) {
  * @param {string} text
  */
 function wordsOf(text) {
-  // Porter's stemmer makes "ad" of these two.
   /** @type {string[]} */
-  const all = loaded.lunr.tokenizer(text.replace(/\badd(ing|ed)\b/g, "add")).map(String);
+  const all = loaded.lunr.tokenizer(text).map(String);
   const kept = all.filter((word) => loaded.lunr.stopWordFilter(word) || text.includes(`--${word}`));
   return kept.length > 0 ? kept : all;
 }
 
 /**
- * Lunr stems and ranks. Before its rank come a title that is the query, options as typed, and the number of words that were found.
+ * @param {string} stem
+ * @returns {{ref: number, score: number}[]} `ref` is the position of a section
+ */
+function matchesOf(stem) {
+  return index.query(/** @param {any} query */ (query) => query.term(stem, { usePipeline: false }));
+}
+
+/**
+ * Scores the sections that have the word. If it may be unfinished, longer words that begin with it count too.
+ * Lunr's wildcard can't find those words: "certifica" is already longer than the stem "certif".
+ * @param {string} word
+ * @param {boolean} is_last whether the text ends with it
+ */
+function scoresOf(word, is_last) {
+  const scores = new Map(matchesOf(stemOf(word)).map(({ ref, score }) => [ref, score]));
+  if (!is_last && scores.size > 0) return scores;
+  const completions = new Set([...stems].filter(([longer]) => longer.startsWith(word)).map(([, stem]) => stem));
+  for (const { ref, score } of [...completions].flatMap(matchesOf)) {
+    scores.set(ref, Math.max(scores.get(ref) ?? 0, score * completion_weight));
+  }
+  return scores;
+}
+
+/**
+ * Lunr ranks. Before its rank come a title that is the query, options as typed, a title that begins with the query,
+ * and the number of words that were found.
  * @param {Section[]} sections
  * @param {string} text in lower case
  */
@@ -63,23 +107,21 @@ function search(sections, text) {
   /** @type {Map<Section, {words: number, score: number}>} */
   const found = new Map();
   for (const word of words) {
-    /** @param {any} query */
-    const exact = (query) => query.term(word);
-    /** @param {any} query */
-    const unfinished = (query) => query.term(`${word}*`, { usePipeline: false });
-    const matches = index.query(exact);
-    for (const { ref, score } of matches.length === 0 && word.length > 2 && word === words.at(-1) ? index.query(unfinished) : matches) {
+    for (const [ref, score] of scoresOf(word, word === words.at(-1) && text.endsWith(word))) {
       const before = found.get(sections[ref]) ?? { words: 0, score: 0 };
       found.set(sections[ref], { words: before.words + 1, score: before.score + score });
     }
   }
   /** @param {Section} section */
   const isNamed = (section) => Number(section.title.toLowerCase() === text);
+  /** @param {Section} section */
+  const isBegun = (section) => Number(section.title.toLowerCase().startsWith(text));
   const options = (text.match(/--\w[\w-]*/g) ?? []).slice(0, words_max).map((option) => new RegExp(`${option}(?![\\w-])`));
   /** @param {Section} section */
   const optionsIn = (section) => options.filter((option) => option.test(section.text)).length;
   return [...found]
-    .sort(([a, x], [b, y]) => isNamed(b) - isNamed(a) || optionsIn(b) - optionsIn(a) || y.words - x.words || y.score - x.score)
+    .sort(([a, x], [b, y]) => isNamed(b) - isNamed(a) || optionsIn(b) - optionsIn(a) || isBegun(b) - isBegun(a) ||
+      y.words - x.words || y.score - x.score)
     .map(([section]) => section);
 }
 
