@@ -1,5 +1,8 @@
 """A transaction has up to 10,000 operations, and every reader sees all of it or nothing."""
 import contextlib
+import itertools
+import json
+import time
 
 import websocket
 
@@ -11,8 +14,9 @@ from audit_log import AuditLog
 from plans import OPERATIONS_MAX, changes_at, contents, listed, numbered, operations_for, ready, transact, write
 from program import needs
 from python_programs import SOURCE
-from stores import expect
+from stores import eventually, expect
 from stream_socket import Socket, text
+from transports import JSON, Caller, JsonTransaction
 from wire_format import PROTOBUF, field, fields
 
 
@@ -61,12 +65,22 @@ def test_the_last_operation_can_fail_them_all(cluster, name):
 
 
 def test_only_gets_stay_out_of_the_log(cluster, name):
-    client, values = ready(cluster), numbered(f"{name}/", OPERATIONS_MAX, "x")
-    index, gets = write(client, values), [{"get": {"name": each}} for each in values]
-    for node in cluster.nodes:
+    def log_end():
+        return max(node.status()["last_index"] for node in cluster.nodes)
+
+    def reads_without_an_entry(node):
+        before = log_end()
         read = expect(transact(node.client(60), gets), 200)
         assert read.json["results"] == [{"value": "x", "index": index}] * OPERATIONS_MAX
         assert read.headers["Cairn-Consistency"] == "linearizable"
+        return log_end() == before
+
+    client, values = ready(cluster), numbered(f"{name}/", OPERATIONS_MAX, "x")
+    index, gets = write(client, values), [{"get": {"name": each}} for each in values]
+    assert log_end() >= index
+    for node in cluster.nodes:
+        # The cluster sometimes appends an entry of its own, for example after an election.
+        eventually(lambda n=node: reads_without_an_entry(n), f"gets on node {node.id} add nothing to the log")
     expect(transact(client, [*gets, gets[0]]), 400)
 
 
@@ -130,21 +144,34 @@ def test_followers_of_a_folder_see_all_or_nothing(cluster, name, directory):
 
 
 def test_a_list_and_a_read_see_all_or_nothing(cluster, name):
-    def change():
-        for number in range(1, 6):
-            write(writer, numbered(f"{name}/", OPERATIONS_MAX, str(number)))
+    def by_list(reader):
+        target = f"/v1/values?prefix={name}/&limit=300&consistency=local&timeout=60s"
+        return [value["value"] for value in expect(reader.request("GET", target), 200).json["values"]]
 
-    writer, readers = ready(cluster), [node.client(60) for node in cluster.nodes]
-    write(writer, numbered(f"{name}/", OPERATIONS_MAX, "0"))
-    gets, seen = [{"get": {"name": f"{name}/{number:05}"}} for number in (0, OPERATIONS_MAX - 1)], set()
-    finish = harness.in_background(change)
-    while seen != {"5"}:
-        for reader in readers:
-            page = expect(reader.request("GET", f"/v1/values?prefix={name}/&limit=300&consistency=local&timeout=60s"), 200)
-            assert len({value["value"] for value in page.json["values"]}) <= 1
-            seen = {result["value"] for result in expect(transact(reader, gets), 200).json["results"]}
-            assert len(seen) == 1
-    finish()
+    def by_gets(reader):
+        gets = [{"get": {"name": each}} for each in numbered(f"{name}/", 2, "")]
+        return [result["value"] for result in expect(transact(reader, gets), 200).json["results"]]
+
+    def overlaps_a_write(read, reader):
+        """Reads until the new values appear. Returns whether it still got the old ones after the write was sent."""
+        new = str(next(generations))
+        first, second, *others = operations_for(numbered(f"{name}/", OPERATIONS_MAX, new))
+        body = json.dumps({"operations": [first, *others, second]})  # each read covers the first and the last operation
+        cluster.wait_caught_up()
+        with contextlib.closing(JsonTransaction(Caller(cluster.nodes[-1], None, "127.0.0.1"))) as writer:
+            writer.ask("/v1/txn?timeout=60s", {"Content-Type": JSON}, body)
+            old_reads, deadline = 0, time.monotonic() + 20 * harness.slowness
+            while (seen := set(read(reader))) != {new} and time.monotonic() < deadline:
+                assert len(seen) == 1, f"{read.__name__} saw a part of the transaction: {seen}"
+                old_reads += 1
+            assert writer.answer().status == 200 and seen == {new}, (writer.response, seen)
+        return old_reads > 0
+
+    generations = itertools.count()
+    write(ready(cluster), numbered(f"{name}/", OPERATIONS_MAX, "first"))
+    for node, read in itertools.product(cluster.nodes, (by_list, by_gets)):
+        with contextlib.closing(node.client(60)) as reader:
+            eventually(lambda: overlaps_a_write(read, reader), f"{read.__name__} on node {node.id} overlaps a write")
 
 
 def test_it_is_audited_survives_a_restart_and_is_applied_once(make_cluster):
