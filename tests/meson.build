@@ -218,6 +218,7 @@ test_files = {
     'unit/server/tools/etcd_snapshot_test.cc',
     'unit/server/tools/recover_test.cc',
     'unit/server/tools/restore_test.cc',
+    'unit/server/tools/round_trip_test.cc',
     'unit/server/tools/shared_lock_test.cc',
     'unit/server/tools/verify_test.cc',
     'support/local_connection.cc',

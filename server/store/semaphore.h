@@ -39,7 +39,7 @@ class Semaphore {
     // A granted permit, a request that waits, or null. Resetting it gives it up.
     using Permit = std::unique_ptr<bool, Release>;
 
-    explicit Semaphore(std::size_t count) : state_(std::make_shared<State>(count)) {}
+    explicit Semaphore(std::size_t count) : state_(std::make_shared<State>(count)), count_(count) {}
 
     // Makes a null `permit` a request. Returns whether it is granted.
     bool try_acquire(Permit& permit) {
@@ -53,9 +53,12 @@ class Semaphore {
         }
         return *permit;
     }
+    // For tests: the granted permits and the requests that wait.
+    std::size_t used() const { return count_ - state_->free_count + state_->waiting.size(); }
 
  private:
     std::shared_ptr<State> state_;
+    std::size_t count_;
 };
 
 // Except for the large range, a node allows more than one store can use. So a single store doesn't

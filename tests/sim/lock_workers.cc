@@ -15,6 +15,10 @@ LockWorkers::LockWorkers(IdleCluster& cluster, fsm::StoreId store)
 }
 
 void LockWorkers::begin(Worker& worker) {
+    if (is_finishing_) {
+        ++finished_count_;
+        return;
+    }
     worker.key = "key-" + std::to_string(++key_count_);
     worker.first_sent_ns = now_ns();
     worker.expires = random_.chance(300);

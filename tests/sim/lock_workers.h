@@ -2,6 +2,7 @@
 // locks have no TTL, so a lock that the cluster gives to nobody blocks its name for good.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -23,6 +24,9 @@ class LockWorkers {
     std::int64_t waiting_since_ns(const std::string& name, raft::NodeId ignored) const;
     // It counts only the workers that wait.
     bool has_each_held_since(std::int64_t time_ns) const;
+    // Each worker ends instead of taking its next key.
+    void finish() { is_finishing_ = true; }
+    bool have_finished() const { return finished_count_ == workers_.size(); }
 
     // The requests that are sent from this time on must keep their order, and must not fail.
     std::int64_t healthy_since_ns = INT64_MAX;
@@ -62,6 +66,8 @@ class LockWorkers {
     std::deque<Worker> workers_;
     std::map<std::string, std::string> holders_;  // their keys, by name
     std::uint64_t key_count_ = 0;
+    bool is_finishing_ = false;
+    std::size_t finished_count_ = 0;
 };
 
 }  // namespace cairn::sim

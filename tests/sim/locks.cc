@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "tests/sim/idle_watch.h"
 #include "tests/sim/lock_workers.h"
 
 namespace cairn::sim {
@@ -43,11 +44,31 @@ class LockRun {
             require(now_ns() < healed_ns + 30 * second, "a worker never gets its lock");
             pass_checked(100 * ms, free_ns_max);
         }
+        check_idle_end();
     }
 
  private:
     // The round trips of a grant and its write. Refused tries must add nothing.
     static constexpr std::int64_t free_ns_max = 100 * ms;
+
+    void check_idle_end() {
+        workers_.finish();
+        for (const std::int64_t began_ns = now_ns(); !workers_.have_finished();) {
+            require(now_ns() < began_ns + 30 * second, "a worker never ends");
+            pass_checked(100 * ms, free_ns_max);
+        }
+        for (IdleWatch watch(now_ns()); !watch.has_seen_zero(counts(), now_ns());) {
+            cluster_.pass(100 * ms);
+        }
+    }
+
+    server::test::Counts counts() const {
+        server::test::Counts all;
+        for (const auto& node : cluster_.nodes) {
+            add_counts(*node, true, all);
+        }
+        return all;
+    }
 
     void transfer_leadership() {
         const SimNode& target = *cluster_.random.pick(cluster_.nodes);

@@ -90,7 +90,7 @@ test(
 
 backup_sim_tests = executable(
   'backup_sim_tests',
-  files('../unit/node_main.cc', 'backup/backup_test.cc', 'backup/stop_test.cc'),
+  files('../unit/node_main.cc', 'backup/backup_test.cc', 'backup/round_trip_test.cc', 'backup/stop_test.cc'),
   dependencies: [sim, doctest],
   override_options: ['optimization=0'],
 )

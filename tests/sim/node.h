@@ -101,6 +101,8 @@ class SimNode final : public Host,
     const server::Replica* replica_of(fsm::StoreId store) const {
         return host_ ? host_->stores().replica_of(store) : nullptr;
     }
+    // While it runs.
+    const server::NodeHost& host() const { return *host_; }
     bool has_lost_store() const {
         return has_replica(
             [this](const server::Replica& each) { return host_->health().is_lost(each.id()); });

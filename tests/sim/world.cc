@@ -6,6 +6,7 @@
 
 #include "fsm/work_limit.h"
 #include "server/store/snapshot/new_cluster.h"
+#include "tests/sim/idle_watch.h"
 
 namespace cairn::sim {
 
@@ -127,6 +128,29 @@ std::int64_t World::rest_deadline_ns(std::int64_t healed_ns) {
     return std::min(deadline_ns, healed_ns + transfer_bound_ns);
 }
 
+void World::come_to_rest(std::int64_t healed_ns) {
+    std::string unrest;
+    do {
+        require(queue_.now_ns() < rest_deadline_ns(healed_ns),
+                "it does not come to rest: ", unrest);
+        run_until(queue_.now_ns() + look_every_ns);
+        faults_.bring_everybody_up();
+        unrest = what_is_not_at_rest();
+    } while (!unrest.empty());
+}
+
+server::test::Counts World::counts() const {
+    const std::vector<raft::NodeId> members = cluster_.configuration().members();
+    const auto is_aside = [this](raft::NodeId id) { return faults_.is_aside(id); };
+    server::test::Counts all;
+    for (const raft::NodeId id : members) {
+        if (!is_aside(id)) {
+            add_counts(*nodes_.at(id), std::ranges::none_of(members, is_aside), all);
+        }
+    }
+    return all;
+}
+
 void World::run() {
     found_cluster();
     stores_.try_emplace(fsm::default_store_id, surroundings(), nodes_, faults_);
@@ -143,14 +167,10 @@ void World::run() {
     for (auto& [id, store] : stores_) {
         store.finish();
     }
-    std::string unrest;
-    do {
-        require(queue_.now_ns() < rest_deadline_ns(healed_ns),
-                "it does not come to rest: ", unrest);
-        run_until(queue_.now_ns() + look_every_ns);
-        faults_.bring_everybody_up();
-        unrest = what_is_not_at_rest();
-    } while (!unrest.empty());
+    come_to_rest(healed_ns);
+    for (IdleWatch watch(queue_.now_ns()); !watch.has_seen_zero(counts(), queue_.now_ns());) {
+        come_to_rest(queue_.now_ns());
+    }
     for (const auto& [id, store] : stores_) {
         in_store(id, [&store] { store.check_at_end(); });
     }

@@ -15,6 +15,7 @@
 #include "tests/sim/judge.h"
 #include "tests/sim/store.h"
 #include "tests/sim/store_operator.h"
+#include "tests/support/node_counts.h"
 
 namespace cairn::sim {
 
@@ -91,7 +92,9 @@ class World final : public BatchListener {
     void check_removal(fsm::StoreId store);
     void check_certificates() const;
     void add_store(const fsm::StoreEntry& entry);
+    void come_to_rest(std::int64_t healed_ns);
     std::string what_is_not_at_rest();
+    server::test::Counts counts() const;
     std::vector<std::string> describe_nodes() const;
 
     const Overrides overrides_;

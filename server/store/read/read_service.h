@@ -102,6 +102,7 @@ class ReadService {
     };
     const Statistics& statistics() const { return statistics_; }
     std::size_t waiting() const { return queue_.waiting(); }
+    std::size_t long_poll_count() const { return polls_.size(); }
     // Whether reads that need the leader's entries fail with Failure::stuck.
     bool is_refusing() const { return progress_.is_stuck(); }
     // Returns how many entries are known to be committed, and aren't applied yet.

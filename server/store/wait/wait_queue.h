@@ -83,6 +83,9 @@ class WaitQueue {
         });
     }
     std::size_t size() const { return waiters_.size(); }
+    // For tests: both are 0 without waiters, the second only after serve().
+    std::size_t sender_count() const { return counts_by_sender_.size(); }
+    std::size_t name_count() const { return queues_.size(); }
 
  private:
     // The queue of one name.

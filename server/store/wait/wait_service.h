@@ -69,6 +69,9 @@ class WaitService {
     std::size_t own_waiter_count() const { return writes_.size(); }
     // Those of all nodes, on the leader.
     std::size_t queued_waiter_count() const { return queue_.size(); }
+    // For tests.
+    const WaitQueue& queue() const { return queue_; }
+    const WaitingWrites& writes() const { return writes_; }
 
  private:
     // Starts over if the term has changed, or the leader.

@@ -51,6 +51,10 @@ class WaitingWrites {
     fsm::Index attempted_index() const { return attempted_index_; }
     std::int64_t next_turn_ns() const;
     std::size_t size() const { return writes_.size(); }
+    // For tests: it is 0 without writes.
+    std::size_t index_entries() const {
+        return ids_.size() + deadlines_.size() + granted_.size() + unsent_.size();
+    }
 
  private:
     struct Waiting {

@@ -81,6 +81,11 @@ class Admission {
     void requeue(const Writer& writer, Ticket& ticket) { ticket.count = queued_.take(writer, 1); }
     std::size_t queued_count() const { return queued_.used(); }
     std::size_t queued_bytes() const { return queued_bytes_.used(); }
+    // For tests.
+    bool has_tickets() const {
+        return !(queued_.is_unused() && queued_bytes_.is_unused() && work_.is_unused() &&
+                 large_bytes_.is_unused());
+    }
 
     Cost cost_of(fsm::TokenId owner, std::string_view command) const;
     // Whether the leader may propose this command now. Once a large write has to wait, all later

@@ -4,6 +4,7 @@
 // turns by user. Nothing that waits for one follower delays a reply to another.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -31,6 +32,13 @@ class HeldReplies {
     void drop(raft::NodeId peer);
 
     std::size_t bytes() const { return bytes_; }
+    // For tests: it is false without replies.
+    bool has_peer_accounts() const {
+        return std::ranges::any_of(peers_, [](const auto& each) {
+            const Peer& peer = each.second;
+            return peer.bytes != 0 || !peer.others.empty() || !peer.bytes_of_others.empty();
+        });
+    }
 
  private:
     struct Reply {

@@ -74,6 +74,7 @@ class SharedLimit {
     // Existing parts stay, even if they exceed the new limit.
     void set_max(std::size_t max) { max_ = max; }
     std::size_t used() const { return used_; }
+    bool is_unused() const { return used_ == 0 && holdings_.empty(); }
 
  private:
     bool is_calm_with(std::size_t amount) const { return used_ + amount <= max_ / 8; }

@@ -83,6 +83,9 @@ class WriteQueue {
     }
     std::size_t reply_bytes() const { return replies_.bytes(); }
     const WriteQueueLimits& limits() const { return limits_; }
+    // For tests.
+    const Admission& admission() const { return admission_; }
+    const HeldReplies& replies() const { return replies_; }
 
     struct Statistics {
         std::array<std::uint64_t, failure_count> finished{};  // of this node's clients, by Failure

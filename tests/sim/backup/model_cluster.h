@@ -44,6 +44,10 @@ class ModelCluster {
     void create(const std::string& name);
     void remove(const std::string& name);
     void write(const std::string& name);
+    // The command must succeed.
+    void write(const std::string& name, const std::string& command) {
+        apply(*current_.at(name), command);
+    }
     // Like a real confirmation, it takes an index and leaves no record.
     void confirm() { apply(*current_.at("default"), ""); }
 

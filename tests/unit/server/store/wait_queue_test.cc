@@ -24,6 +24,10 @@ std::string create_of(const std::string& key, const std::string& name = "lock") 
 // The queue of node 1, on a state in which "lock" is held.
 struct QueueRig {
     QueueRig() { apply(create_of("first")); }
+    ~QueueRig() {
+        queue.clear(now_ns);
+        CHECK(queue.sender_count() == 0);
+    }
 
     fsm::Output apply(const std::string& command) {
         std::vector<fsm::Event> events;
@@ -81,6 +85,28 @@ struct QueueRig {
     WaitQueue queue{1};
     Reply last;
 };
+
+TEST_CASE("wait queue: no count is left of a waiter, however its wait ends") {
+    QueueRig rig;
+    rig.enqueue(1, "wins", 1, 60 * ns_per_s, "lock", 11);
+    rig.enqueue(2, "times out", 1, ns_per_s, "lock", 12);
+    rig.enqueue(3, "is canceled", 1, 60 * ns_per_s, "lock", 13);
+    rig.enqueue(4, "loses its node", 2, 60 * ns_per_s, "lock", 14);
+    rig.enqueue(5, "gives up", 1, 60 * ns_per_s, "lock", 15, true);
+    rig.enqueue(6, "ignores its grant", 1, 60 * ns_per_s, "free", 11);
+    CHECK(rig.queue.sender_count() == 5);
+    rig.serve();
+    rig.cancel(3);
+    rig.queue.drop(2, rig.now_ns);
+    CHECK(rig.serve(2 * ns_per_s, Reply::TIMED_OUT) == Ids{2});
+    rig.release();
+    CHECK(rig.serve() == Ids{1});
+    REQUIRE(rig.write_granted("wins").status == fsm::Status::ok);
+    rig.serve();
+    CHECK(rig.queue.size() == 0);
+    CHECK(rig.queue.sender_count() == 0);
+    CHECK(rig.queue.name_count() == 0);
+}
 
 TEST_CASE("wait queue: a waiter that loses races goes on, and a repetition finds its success") {
     for (const std::uint64_t lost_count : {std::uint64_t{1}, fsm::key_numbers_max - 1}) {

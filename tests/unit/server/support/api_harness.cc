@@ -15,6 +15,7 @@ void ApiHarness::connect() {
                                  .wrong_tokens = std::make_shared<RateLimit>(1e6, 1)};
     const GatewayOptions gateway{
         .api = {options.allowed_hosts, {options.allowed_origins}, dashboard}};
+    pool_check_.emplace(service.pool);
     connection_ = std::make_unique<LocalConnection>(*this, service, gateway);
     connection_->start_http();
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -13,6 +14,7 @@
 #include "server/dashboard/dashboard_files.h"
 #include "server/observe/gateway_statistics.h"
 #include "tests/support/local_connection.h"
+#include "tests/unit/server/support/pool_check.h"
 
 namespace cairn::server {
 
@@ -61,6 +63,7 @@ class ApiHarness : public MachineNode {
     void connect();
 
     Options connected_with_;
+    std::optional<PoolCheck> pool_check_;
     std::unique_ptr<LocalConnection> connection_;
 };
 

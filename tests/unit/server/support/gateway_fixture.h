@@ -21,6 +21,7 @@
 #include "server/gateway/http_session.h"
 #include "tests/unit/server/support/event_loop.h"
 #include "tests/unit/server/support/played_node.h"
+#include "tests/unit/server/support/pool_check.h"
 
 namespace cairn::server {
 
@@ -156,7 +157,7 @@ inline std::size_t connections_of(const Gateway& gateway) {
 struct GatewayFixture {
     explicit GatewayFixture(const GatewayOptions& options = quick_options(),
                             const ServiceOptions& service = {})
-        : gateway(make_gateway(options, service)) {
+        : pool_check(service.pool), gateway(make_gateway(options, service)) {
         node.node_view.node = 1;
         node.node_view.leader = 1;
         REQUIRE(gateway->listen("127.0.0.1", 0, {.start = HttpSession::start}).has_value());
@@ -201,6 +202,7 @@ struct GatewayFixture {
 
     Answer wait_for_answer(TestClient& client) { return wait_for_answers(client, 1).front(); }
 
+    PoolCheck pool_check;
     net::io_context context{1};
     PlayedNode node;
     std::vector<std::weak_ptr<Service>> services;  // one for each make_gateway()

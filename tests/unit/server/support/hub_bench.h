@@ -12,6 +12,7 @@
 
 #include "server/service/stream_hub.h"
 #include "tests/unit/server/support/played_node.h"
+#include "tests/unit/server/support/pool_check.h"
 
 namespace cairn::server {
 
@@ -60,9 +61,10 @@ struct Bench {
         answer->on_done();
     }
 
+    Pool pool;
+    PoolCheck pool_check{pool};
     PlayedNode backend;
     StreamStatistics statistics;
-    Pool pool;
     ChargeQueue charges;
     StreamHub hub;
 };

@@ -16,6 +16,7 @@
 #include "raft/peers/handshake.h"
 #include "server/node/node_host.h"
 #include "tests/support/snapshot_testing.h"
+#include "tests/unit/server/support/idle_node_check.h"
 #include "tests/unit/server/support/replica_testing.h"
 
 namespace cairn::server::test {
@@ -105,6 +106,7 @@ struct Member {
     std::shared_ptr<raft::SnapshotStore> store;
     NodeHost host;
     Replica& replica = default_store_of(host);
+    IdleNodeCheck idle_check{host};
 };
 
 struct Group {

@@ -12,6 +12,7 @@
 
 #include "server/node/node_host.h"
 #include "tests/support/snapshot_testing.h"
+#include "tests/unit/server/support/idle_node_check.h"
 #include "tests/unit/server/support/replica_testing.h"
 
 namespace cairn::server::test {
@@ -121,6 +122,7 @@ struct Rig {
     std::shared_ptr<raft::SnapshotStore> store;
     NodeHost host;
     Replica& replica = default_store_of(host);
+    IdleNodeCheck idle_check{host};
 };
 
 }  // namespace cairn::server::test

@@ -12,6 +12,7 @@
 
 #include "server/service/stream_hub.h"
 #include "tests/unit/server/support/played_node.h"
+#include "tests/unit/server/support/pool_check.h"
 
 namespace cairn::server {
 
@@ -97,6 +98,8 @@ struct StreamBench {
 
     std::size_t queued_bytes() const { return pool.balance().of(Use::events); }
 
+    Pool pool;
+    PoolCheck pool_check{pool};
     PlayedNode node;
     StreamStatistics statistics;
     fsm::Index index = 1;
@@ -104,7 +107,6 @@ struct StreamBench {
     std::vector<fsm::Event> replay;
     fsm::Cursor oldest{0, 0};  // earlier events are no longer kept
     std::chrono::steady_clock::time_point now;
-    Pool pool;
     ChargeQueue charges;
     StreamHub hub;
 };

@@ -1,6 +1,7 @@
 // A write queue over a node whose disk, network and clock are in the hand of the test.
 #pragma once
 
+#include <exception>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,6 +10,7 @@
 
 #include "cairn/server/v1/peer.pb.h"
 #include "server/store/write/write_queue.h"
+#include "tests/support/node_counts.h"
 #include "tests/unit/server/support/replica_testing.h"
 
 namespace cairn::server::test {
@@ -30,6 +32,11 @@ struct WriteRig {
             output.index = entry.index;
             queue.on_committed(entry, output);
         };
+    }
+    ~WriteRig() {
+        if (std::uncaught_exceptions() == 0 && work_of(queue).empty()) {
+            CHECK(describe_counts(accounts_of(queue)) == "");
+        }
     }
     void submit(std::string command, int timeout_ms = 5000) {
         const auto write = make_write(std::move(command), timeout_ms);
