@@ -50,6 +50,14 @@ if compiler.get_id() == 'gcc'
     '-Wno-subobject-linkage',  # anonymous namespaces in files that are compiled as one
     language: 'cpp',
   )
+else
+  # Clang also reports that Debian's Beast uses std::aligned_storage. GCC checks our own code.
+  add_project_arguments('-Wno-deprecated-declarations', language: 'cpp')
+endif
+
+# A libstdc++ that was built for an older glibc, as that of conda-forge is, would time its waits by the wall clock.
+if compiler.has_function('pthread_cond_clockwait', prefix: '#include <pthread.h>', dependencies: dependency('threads'))
+  add_project_arguments('-D_GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1', language: 'cpp')
 endif
 
 # The same program from every directory: assertions name files.
