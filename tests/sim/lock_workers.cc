@@ -65,8 +65,8 @@ void LockWorkers::on_created(Worker& worker, const fsm::Output& output) {
     if (worker.expires) {
         return cluster_.queue.after(1 * ms, [this, &worker] { begin(worker); });
     }
-    require(holders_.emplace(worker.name, worker.key).second, worker.key, " and ",
-            holders_[worker.name], " both hold ", worker.name);
+    const auto [holder, is_new] = holders_.emplace(worker.name, worker.key);
+    require(is_new, worker.key, " and ", holder->second, " both hold ", worker.name);
     check_order(worker);
     cluster_.queue.after(random_.around(60 * ms), [this, &worker, index = output.index] {
         holders_.erase(worker.name);

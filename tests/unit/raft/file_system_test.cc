@@ -47,7 +47,8 @@ bool is_interrupted() {
 
 }  // namespace
 
-extern "C" ssize_t pwritev(int file, const iovec* parts, int count, off_t offset) {
+// With 64-bit offsets, calls of pwritev() and pread() go to these names.
+extern "C" ssize_t pwritev64(int file, const iovec* parts, int count, off_t offset) {
     if (limits == nullptr) {
         return ::syscall(SYS_pwritev, file, parts, count, offset, 0);
     }
@@ -71,7 +72,7 @@ extern "C" ssize_t pwritev(int file, const iovec* parts, int count, off_t offset
     return ::syscall(SYS_pwrite64, file, bytes.data(), bytes.size(), offset);
 }
 
-extern "C" ssize_t pread(int file, void* buffer, size_t size, off_t offset) {
+extern "C" ssize_t pread64(int file, void* buffer, size_t size, off_t offset) {
     if (limits == nullptr) {
         return ::syscall(SYS_pread64, file, buffer, size, offset);
     }
