@@ -16,7 +16,7 @@ from plans import listed, write
 from stores import expect
 
 SETTINGS_AND_IDENTITY = """
-    cairn_build_info cairn_node_id cairn_queue_limit{* cairn_*_limit cairn_*_limit_bytes* cairn_upgrade_delay_seconds
+    cairn_build_info{* cairn_node_id cairn_queue_limit{* cairn_*_limit cairn_*_limit_bytes* cairn_upgrade_delay_seconds
     cairn_process_max_fds clients.node status.node status.max_* status.client_settings.* status.cluster_version
     status.usage.max_bytes status.members.id status.members.max_data_bytes"""
 ROLES_AND_POSITIONS = """
@@ -37,7 +37,9 @@ PROCESS = "cairn_process_*_memory_bytes cairn_process_threads cairn_process_open
 NEED_NOT_BE_ZERO = " ".join((SETTINGS_AND_IDENTITY, ROLES_AND_POSITIONS, TIMES, RECORDS_OF_PAST_WORK, PROCESS)).split()
 
 # The check's own connection.
-OWN = {"cairn_http_connections": 1, "clients.clients.connections": 1}
+CONNECTION_BYTES = 20 * 1024
+OWN = {"cairn_http_connections": 1, "clients.clients.connections": 1, "cairn_http_connection_bytes": CONNECTION_BYTES,
+       "clients.clients.memory_bytes": CONNECTION_BYTES}
 
 
 def _numbers(part: Any, path: str) -> Iterator[tuple[str, float]]:

@@ -19,7 +19,7 @@ def failing_with(text):
 
 
 def test_probes_notice_a_short_outage(make_cluster):
-    cluster = make_cluster(1)
+    cluster = make_cluster(1).require_tokens()
     store, admin = stores.create(cluster, "s").with_token(), stores.admin(cluster)
     with failing_with("is suspended"), Probes(store.nodes) as probes:
         expect(admin.request("PATCH", "/v1/stores/s", {"suspended": True}), 200)
