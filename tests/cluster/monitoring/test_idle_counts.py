@@ -120,7 +120,7 @@ def test_after_clients_that_stop_halfway(cluster, stack):
         connection.settimeout(15 * harness.slowness)
         connection.connect((node.host, node.http_port))
         connection.sendall(f"{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {cluster.token}\r\n"
-                           f"Content-Length: {length or len(body)}\r\n\r\n".encode() + body)
+                           f"Content-Type: application/json\r\nContent-Length: {length or len(body)}\r\n\r\n".encode() + body)
         return connection
 
     client = hold(stack, cluster.nodes[0].client(60))
@@ -133,7 +133,8 @@ def test_after_clients_that_stop_halfway(cluster, stack):
     for node in cluster.nodes:
         for line, body in (("GET /v1/values?prefix=a/", b""), ("GET /v1/cluster/backup", b""), ("POST /v1/copy", plan),
                            ("GET /v1/changes?since=10m", b"")):
-            assert begin(node, line, body).recv(12) == b"HTTP/1.1 200", line
+            begun = begin(node, line, body).recv(1000)
+            assert begun.startswith(b"HTTP/1.1 200"), (line, begun)
         begin(node, "PUT /v1/raw/half", LARGE.encode(), 2 * len(LARGE))
         wait_for_gauge(node, "cairn_http_buffered_bytes")
     carry_out(client, "undo", indexes=[carry_out(client, "rename", source="a/", to="b/")["index"]])
