@@ -221,7 +221,10 @@ void NodeHealth::add_unreachable_members(NodeProblems& problems) const {
 std::uint64_t NodeHealth::lag_entries() const {
     std::uint64_t lag = 0;
     for (const auto& [id, store] : node_.stores.awake()) {
-        lag = std::max(lag, store->replica()->reads().lag_entries());
+        // A store that is being restored begins with a leap of its index, and has no clients yet.
+        if (store->visible || id == ClusterMetadata::group()) {
+            lag = std::max(lag, store->replica()->reads().lag_entries());
+        }
     }
     return lag;
 }
