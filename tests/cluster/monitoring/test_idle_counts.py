@@ -120,7 +120,8 @@ def test_after_clients_that_stop_halfway(cluster, stack):
         connection.settimeout(15 * harness.slowness)
         connection.connect((node.host, node.http_port))
         connection.sendall(f"{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {cluster.token}\r\n"
-                           f"Content-Type: application/json\r\nContent-Length: {length or len(body)}\r\n\r\n".encode() + body)
+                           "Content-Type: application/json\r\n"
+                           f"Content-Length: {length or len(body)}\r\n\r\n".encode() + body)
         return connection
 
     client = hold(stack, cluster.nodes[0].client(60))
