@@ -54,11 +54,11 @@ TEST_CASE("gateway: in a burst beyond the limit, every request is read") {
 TEST_CASE("gateway: a client can send all of the largest body before it reads the refusal") {
     ServiceOptions service = limited_service({}, 0);
     service.max_value_bytes = std::size_t{8} << 20;
-    Charge others(Use::response, service.pool->account_of(99));
-    others.set(service.pool->limits().bytes_max);
     GatewayOptions options = quick_options();
     options.linger_timeout_ms = 60'000;
     GatewayFixture fixture(options, service);
+    Charge others(Use::response, service.pool->account_of(99));
+    others.set(service.pool->limits().bytes_max);
     TestClient client = fixture.connect();
     const std::string body(6 * service.max_value_bytes, ' ');
     client.send("PUT /v1/values/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: " +

@@ -229,14 +229,17 @@ struct ArchivedStore : WrittenStore {
     history::Timeline write_clock_steps(std::int64_t count) {
         history::Applied applied{.after = archive->end(), .seals = true};
         for (std::int64_t step = 1; step <= count; ++step) {
+            v1::SideEffects effects;
+            v1::ClockStep& added = *effects.mutable_clock_step();
+            added.set_before_ns(machine.utc_ns());
             const std::string command = set_clock(utc_offset_ns + step * step * 1'000'000);
+            added.set_index(machine.applied_index());
+            added.set_after_ns(machine.utc_ns());
+            applied.timeline.add(added);
             history::append_record(
                 history::record_of_side_effects(machine.applied_index(), machine.utc_ns()),
-                fsm::Redo::side_effects_of(machine, command), applied.side_effects);
-        }
-        for (std::string_view rest = applied.side_effects; !rest.empty();) {
-            applied.timeline.add(
-                history::clock_step_of(history::take_record(rest).value()).value());
+                fsm::Redo::side_effects_of(machine, command) + effects.SerializeAsString(),
+                applied.side_effects);
         }
         applied.last = {{machine.applied_index()}, machine.utc_ns()};
         archive->append(applied);
