@@ -118,7 +118,7 @@ def add_libraries(site: Path, work: Path) -> None:
     if subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--no-engine-strict",
                        "--no-update-notifier", "--loglevel=error"], cwd=work, stdin=subprocess.DEVNULL,
                       stdout=subprocess.DEVNULL, check=False).returncode != 0:
-        raise ManualError("can't get Mermaid and Lunr; check that npm can download packages")
+        raise ManualError("can't get Mermaid and Lunr; check that Node.js 26 is installed, and that npm works")
     for folder, package, names in LIBRARIES:
         (site / "assets" / folder).mkdir()
         for name in names:

@@ -46,7 +46,7 @@ inline Counts work_of(const Replica& replica) {
     return counts;
 }
 
-// What is counted for that work.
+// These accounts grow with the requests of work_of(), and must be zero without them.
 inline Counts accounts_of(const WriteQueue& writes) {
     return nonzero({{"bytes of writes", writes.memory_bytes()},
                     {"tickets of writers", writes.admission().has_tickets()},
