@@ -64,6 +64,17 @@ std::string derived_key_prefix(const Idempotency& idempotency) {
            std::to_string(siphash({1, idempotency.fingerprint}, idempotency.key)) + ' ';
 }
 
+// No value has this index, so the state machine only keeps the refusal.
+void replace_with_failing_delete(const CreateCommand& create, server::v1::Command& command) {
+    constexpr Index impossible_index = UINT64_MAX;
+    server::v1::TransactionCommand& body = *command.mutable_transaction();
+    body.set_idempotency_fingerprint(create.idempotency.fingerprint);
+    body.clear_transaction();
+    auto& operation = *body.mutable_transaction()->add_operations()->mutable_delete_();
+    set_any_name(create.name, operation);
+    operation.set_prev_index(impossible_index);
+}
+
 }  // namespace
 
 std::optional<CreateCommand> read_create(std::string_view command) {
@@ -87,8 +98,11 @@ std::string with_key_number(std::string_view command, std::uint64_t number) {
     server::v1::Command message;
     const bool is_parsed = message.ParseFromArray(command.data(), static_cast<int>(command.size()));
     FSM_INVARIANT(create && is_parsed);
-    *(create->is_transaction ? message.mutable_transaction()->mutable_idempotency_key()
-                             : message.mutable_value()->mutable_idempotency_key()) =
+    if (number == give_up_key_number) {
+        replace_with_failing_delete(*create, message);
+    }
+    *(message.has_transaction() ? message.mutable_transaction()->mutable_idempotency_key()
+                                : message.mutable_value()->mutable_idempotency_key()) =
         derived_key_prefix(create->idempotency) + std::to_string(number);
     // Readers that don't parse a command expect its body first.
     message.clear_sender();
@@ -114,7 +128,10 @@ FoundKey find_key(const StateMachine& machine, const Idempotency& idempotency, T
     const TokenId owner =
         machine.version() >= strict_access_version ? machine.tokens()->account_of(sender) : 0;
     const std::string prefix = derived_key_prefix(idempotency);
-    FoundKey found;
+    std::string give_up_key = prefix + std::to_string(give_up_key_number);
+    const KeptOutcome* const give_up =
+        machine.kept().find_for(0, idempotency.fingerprint, give_up_key, machine.time_ns());
+    FoundKey found{.is_given_up = give_up != nullptr};
     for (std::uint64_t number = 0; number < key_numbers_max; ++number) {
         std::string key =
             number == 0 ? std::string(idempotency.key) : prefix + std::to_string(number);
@@ -125,6 +142,8 @@ FoundKey find_key(const StateMachine& machine, const Idempotency& idempotency, T
         } else if (kept->output.status == Status::ok ||
                    kept->fingerprint != idempotency.fingerprint) {
             return {.is_final = true, .number = number};
+        } else if (give_up != nullptr && kept->deadline_ns > give_up->deadline_ns) {
+            found.number = number;
         }
     }
     return found;

@@ -29,7 +29,11 @@ struct CreateCommand {
 // Returns nullopt for any other command. It reads commands as fsm/command.h encodes them.
 std::optional<CreateCommand> read_create(std::string_view command);
 
+// An outcome under this number records that the client has given up.
+constexpr std::uint64_t give_up_key_number = UINT64_MAX;
+
 // Returns the command with the key of that number. read_create() must accept the command.
+// For give_up_key_number, it returns a command that needs the same rights and changes no value.
 std::string with_key_number(std::string_view command, std::uint64_t number);
 // Returns the same hash for a client's key and for all that with_key_number() derives from it.
 std::uint64_t client_key_hash(const Idempotency& idempotency);
@@ -41,7 +45,9 @@ struct FoundKey {
     // The state machine would only repeat a success, or report that the key is another request's.
     bool is_final = false;
     // The number with that outcome, or else the first unused one. None: all have been refused.
+    // A refusal that follows a give-up is the key's last, so its number is used again.
     std::optional<std::uint64_t> number;
+    bool is_given_up = false;  // false if the outcome is final
 };
 FoundKey find_key(const StateMachine& machine, const Idempotency& idempotency, TokenId sender);
 

@@ -23,6 +23,7 @@ void LockWorkers::begin(Worker& worker) {
     worker.first_sent_ns = now_ns();
     worker.expires = random_.chance(300);
     worker.may_be_applied = false;
+    worker.gives_up = false;
     reference_.note_asked(worker.key, now_ns());
     create(worker);
 }
@@ -36,6 +37,10 @@ void LockWorkers::watch(Worker& worker) {
 
 void LockWorkers::create(Worker& worker) {
     server::Write write{.wait_ms = worker.waits ? random_.pick<int>({1, 300, 3000, 60'000}) : 0};
+    worker.gives_up |= worker.waits && worker.may_be_applied && random_.chance(2000);
+    if (worker.gives_up) {
+        write = {.wait_ms = 1, .gives_up = true};
+    }
     fsm::encode_set(worker.name, worker.key,
                     worker.expires ? std::optional(300 * ms) : std::nullopt, true, write.command,
                     {worker.key, hash_of(worker.key)});
@@ -46,6 +51,9 @@ void LockWorkers::create(Worker& worker) {
         }
         require(output.status == fsm::Status::already_exists, "a create has the status ",
                 static_cast<int>(output.status));
+        if (worker.gives_up) {
+            return begin(worker);  // if an earlier request still won, nobody would free the lock
+        }
         const fsm::Value* const holder = reference_.value_at(worker.name, output.index);
         require(holder != nullptr && holder->index == output.index && *holder->bytes != worker.key,
                 worker.key, " is refused for a wrong holder");
@@ -53,7 +61,7 @@ void LockWorkers::create(Worker& worker) {
             return watch(worker);
         }
         require(!output.replayed, "the end of a wait is replayed");
-        // A request that it has hung up on may still win, so it gives up only without one.
+        // A request that it has hung up on may still win, so it just leaves only without one.
         !worker.may_be_applied&& random_.chance(2000) ? begin(worker) : create(worker);
     });
 }
@@ -67,7 +75,9 @@ void LockWorkers::on_created(Worker& worker, const fsm::Output& output) {
     }
     const auto [holder, is_new] = holders_.emplace(worker.name, worker.key);
     require(is_new, worker.key, " and ", holder->second, " both hold ", worker.name);
-    check_order(worker);
+    if (!worker.gives_up) {
+        check_order(worker);
+    }
     cluster_.queue.after(random_.around(60 * ms), [this, &worker, index = output.index] {
         holders_.erase(worker.name);
         release(worker, index);

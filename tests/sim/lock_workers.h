@@ -39,7 +39,8 @@ class LockWorkers {
         std::int64_t first_sent_ns = 0;
         bool expires = false;         // it leaves this lock to its TTL
         bool may_be_applied = false;  // by a request without a result
-        std::int64_t held_ns = 0;     // when it last got the lock
+        bool gives_up = false;
+        std::int64_t held_ns = 0;  // when it last got the lock
         // The current request.
         server::AskedPointer<server::Write> asked = {};
         SimNode* node = nullptr;

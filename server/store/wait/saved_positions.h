@@ -41,10 +41,6 @@ class SavedPositions {
         return found ? std::optional(found.value().arrived_ns) : std::nullopt;
     }
 
-    bool contains(const fsm::Idempotency& request) const {
-        return !positions_.empty() && positions_.get<by_hash>().count(hash_of(request)) != 0;
-    }
-
     void expire(std::int64_t now_ns) {
         while (next_expiry_ns() <= now_ns) {
             positions_.pop_front();

@@ -88,25 +88,11 @@ void WaitQueue::enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request,
         // The node needs this to keep the position under the next leader.
         add_reply(id, WaitReply::RESUMED).set_waited_ns(now_ns - *earlier_ns);
     }
-    if (waiter.gives_up) {
-        give_up(waiter, now_ns);
-    }
     ++waiter.queue->second.waiter_count;
     ++counts_by_sender_[waiter.sender];
     changed_.insert(request.name());
     new_waiters_.push_back(id);
     waiters_.insert(std::move(waiter));
-}
-
-// serve() then dismisses the others with its key. One that has a grant goes on with its attempt.
-void WaitQueue::give_up(const Waiter& waiter, std::int64_t now_ns) {
-    if (!given_up_keys_.contains(waiter.idempotency())) {
-        for (auto [next, end] = waiters_.get<by_key>().equal_range(waiter.key()); next != end;
-             ++next) {
-            new_waiters_.push_back(next->id);
-        }
-    }
-    given_up_keys_.save(waiter.idempotency(), waiter.arrived_ns, now_ns);
 }
 
 // A token may have as many waiters as still fit.
@@ -239,11 +225,7 @@ void WaitQueue::on_state_replaced() {
 void WaitQueue::serve(const fsm::StateMachine& data, std::int64_t now_ns) {
     for (const Id& id : std::exchange(new_waiters_, {})) {
         const auto found = waiters_.find(id);
-        if (found == waiters_.end() || found->is_granted || replay(*found, data)) {
-            continue;
-        }
-        if (found->gives_up || given_up_keys_.contains(found->idempotency())) {
-            dismiss(*found, data);
+        if (found == waiters_.end() || found->is_granted || settle(*found, data)) {
             continue;
         }
         const Waiter* const first = first_of(found->queue->first);
@@ -259,28 +241,41 @@ void WaitQueue::serve(const fsm::StateMachine& data, std::int64_t now_ns) {
     }
     advance_changed(data, now_ns);
     saved_positions_.expire(now_ns);
-    given_up_keys_.expire(now_ns);
 }
 
-bool WaitQueue::replay(const Waiter& waiter, const fsm::StateMachine& data) {
+// A give-up goes into the log before its attempt. A slow proxy or a frozen node can deliver the
+// earlier request at any time, and every later leader must refuse that request.
+bool WaitQueue::settle(const Waiter& waiter, const fsm::StateMachine& data) {
     const fsm::FoundKey key = fsm::find_key(data, waiter.idempotency(), waiter.sender);
-    if (key.is_final) {
-        add_reply(waiter.id, WaitReply::GRANTED).set_key_number(key.number.value_or(0));
+    if (key.is_given_up) {
+        dismiss_all(waiter, data);
+    } else if (key.is_final || waiter.gives_up) {
+        add_reply(waiter.id, WaitReply::GRANTED)
+            .set_key_number(key.is_final ? key.number.value_or(0) : fsm::give_up_key_number);
         remove(waiter);
+    } else {
+        return false;
     }
-    return key.is_final;
+    return true;
 }
 
-void WaitQueue::dismiss(const Waiter& waiter, const fsm::StateMachine& data) {
-    if (waiter.gives_up) {
-        // An attempt that is still on its way has the same number, so only one of them is applied.
-        add_reply(waiter.id, WaitReply::GRANTED)
-            .set_key_number(next_key_number(waiter.idempotency(), waiter.sender, data));
-    } else {
-        add_reply(waiter.id, WaitReply::TIMED_OUT)
-            .set_holder_index(waiter.queue->second.holder_index);
+// A waiter that has a grant goes on with its attempt.
+void WaitQueue::dismiss_all(const Waiter& waiter, const fsm::StateMachine& data) {
+    for (auto [next, end] = waiters_.get<by_key>().equal_range(waiter.key()); next != end;) {
+        const Waiter& each = *next++;
+        if (each.is_granted) {
+            continue;
+        }
+        if (each.gives_up) {
+            // An attempt that is still on its way has the same number, so only one is applied.
+            add_reply(each.id, WaitReply::GRANTED)
+                .set_key_number(next_key_number(each.idempotency(), each.sender, data));
+        } else {
+            add_reply(each.id, WaitReply::TIMED_OUT)
+                .set_holder_index(each.queue->second.holder_index);
+        }
+        remove(each);
     }
-    remove(waiter);
 }
 
 void WaitQueue::advance_changed(const fsm::StateMachine& data, std::int64_t now_ns) {
@@ -314,7 +309,7 @@ void WaitQueue::advance(Queues::iterator named, const fsm::StateMachine& data,
         return;
     }
     const Waiter* first = first_of(name);
-    while (first != nullptr && replay(*first, data)) {
+    while (first != nullptr && settle(*first, data)) {
         first = first_of(name);
     }
     if (first != nullptr) {
@@ -364,7 +359,7 @@ void WaitQueue::expire(const Waiter& waiter, const fsm::StateMachine& data, std:
         constexpr std::int64_t extension_ns = 10 * ns_per_ms;
         waiters_.modify(waiters_.iterator_to(waiter),
                         [now_ns](Waiter& changed) { changed.deadline_ns = now_ns + extension_ns; });
-    } else if (!replay(waiter, data)) {
+    } else if (!settle(waiter, data)) {
         add_reply(waiter.id, WaitReply::TIMED_OUT).set_holder_index(holder_index);
         cancel(waiter, now_ns);
     }
@@ -375,8 +370,8 @@ std::int64_t WaitQueue::next_turn_ns() const {
         return next_turn::at_once;
     }
     return std::min(
-        {waiters_.empty() ? next_turn::never : waiters_.get<by_deadline>().begin()->deadline_ns,
-         saved_positions_.next_expiry_ns(), given_up_keys_.next_expiry_ns()});
+        waiters_.empty() ? next_turn::never : waiters_.get<by_deadline>().begin()->deadline_ns,
+        saved_positions_.next_expiry_ns());
 }
 
 }  // namespace cairn::server

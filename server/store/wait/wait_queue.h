@@ -40,8 +40,6 @@ class WaitQueue {
     static constexpr std::int64_t grant_ns = 1000 * ns_per_ms;
     // A client needs a few seconds to notice that its node has failed.
     static constexpr std::int64_t position_retention_ns = 10 * ns_per_s;
-    // No request lives longer: it has the longest wait, and then the longest timeout.
-    static constexpr std::int64_t give_up_retention_ns = 120 * ns_per_s;
     static constexpr int counts_max = 1000;  // in one CountReply
 
     // What a node has yet to be sent.
@@ -129,17 +127,17 @@ class WaitQueue {
     enum Index : std::uint8_t { by_id, by_order, by_key, by_deadline };
 
     void enqueue(raft::NodeId from, const v1::WaitNote::Enqueue& request, std::int64_t now_ns);
-    void give_up(const Waiter& waiter, std::int64_t now_ns);
     bool has_capacity(fsm::TokenId sender) const;
     void count(raft::NodeId from, const v1::WaitNote::CountRequest& request);
     void cancel_all(raft::NodeId node, std::int64_t now_ns);
     // Removes the waiter, and saves its position for its key.
     void cancel(const Waiter& waiter, std::int64_t now_ns);
     void remove(const Waiter& waiter);
-    // Returns whether it has granted and removed the waiter, because its key has a final outcome.
-    bool replay(const Waiter& waiter, const fsm::StateMachine& data);
-    // Ends the wait of a key that was given up.
-    void dismiss(const Waiter& waiter, const fsm::StateMachine& data);
+    // Returns whether it has removed the waiter, because its key has a final outcome or is given
+    // up. It can also remove others with that key.
+    bool settle(const Waiter& waiter, const fsm::StateMachine& data);
+    // Ends the waits with this waiter's key, which the log records as given up.
+    void dismiss_all(const Waiter& waiter, const fsm::StateMachine& data);
     void advance_changed(const fsm::StateMachine& data, std::int64_t now_ns);
     void advance(Queues::iterator named, const fsm::StateMachine& data, std::int64_t now_ns);
     const Waiter* first_of(std::string_view name) const;
@@ -155,8 +153,6 @@ class WaitQueue {
     std::vector<Id> new_waiters_;                           // their keys have to be looked up
     std::map<fsm::TokenId, std::size_t> counts_by_sender_;  // none is 0
     SavedPositions saved_positions_{position_retention_ns};
-    // A slow proxy or a frozen node can deliver a request after the one that gives it up.
-    SavedPositions given_up_keys_{give_up_retention_ns};
     std::map<raft::NodeId, std::int64_t> heard_ns_;
     std::map<raft::NodeId, Outbox> outboxes_;
     std::uint64_t last_sequence_ = 0;

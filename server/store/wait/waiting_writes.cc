@@ -153,8 +153,10 @@ void WaitingWrites::conclude_attempt(Writes::iterator write) {
         attempt->failure == Failure::interrupted ||
         (waiting.may_be_applied && !(has_result && output.status <= fsm::Status::already_exists));
     const bool has_lost_race = has_result && fsm::is_name_taken(output);
+    // The record of a give-up fails like a lost race, and the last attempt only follows it.
+    const bool is_record = waiting.key_number == fsm::give_up_key_number;
     const bool tries_again =
-        (has_lost_race || has_lost_leader(*attempt)) && !waiting.is_last_attempt;
+        (has_lost_race || has_lost_leader(*attempt)) && (is_record || !waiting.is_last_attempt);
     if (tries_again && waiting.ending) {
         fail(write, *waiting.ending);
     } else if (tries_again) {
@@ -164,6 +166,9 @@ void WaitingWrites::conclude_attempt(Writes::iterator write) {
         fail(write, Failure::interrupted);
     } else {
         output.replayed = output.replayed && !has_lost_race;
+        if (is_record && !waiting.create.is_transaction) {
+            output.kind = fsm::Output::Kind::set;  // of a refusal, such as a lack of rights
+        }
         waiting.asked->answer = std::move(attempt->answer);
         waiting.asked->served = attempt->served;
         waiting.asked->error = std::move(attempt->error);

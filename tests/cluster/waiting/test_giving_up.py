@@ -6,7 +6,7 @@ import signal
 import cluster as harness
 import haproxy
 from processes import finish, running
-from stores import expect
+from stores import Store, expect
 from stream_socket import Socket
 from waiters import Queue, Waiter, new_key
 
@@ -39,6 +39,20 @@ def test_a_request_that_was_overtaken_by_its_giving_up_does_not_wait(cluster, na
     expect(Waiter(cluster.node(1), name, "slow", wait="0s", key=key).response(), 412)
     queue.release()
     expect(Waiter(cluster.node(2), name, "slow", key=key).response(), 412)
+    expect(queue.client.get(name), 404)
+
+
+def test_the_next_leader_knows_who_has_given_up(cluster, name):
+    queue, key = Queue(cluster.leader().client(), name), new_key()
+    put = {"id": 1, "operations": [{"put": {"name": name, "value": "x", "create": True}}], "idempotency_key": new_key()}
+    with contextlib.closing(Socket(cluster.node(1))) as socket:
+        expect(Waiter(cluster.node(1), name, "slow", wait="0s", key=key).response(), 412)
+        assert socket.ask(wait="0s", **put)["error"]["status"] == 412
+        Store(cluster, "default").move_leader(cluster.node(cluster.leader().id % 3 + 1))
+        queue.release()
+        expect(Waiter(cluster.node(2), name, "slow", key=key).response(), 412)
+        assert socket.ask(wait="60s", **put)["error"]["status"] == 412
+        assert socket.ask(wait="0s", **put)["error"]["status"] == 412
     expect(queue.client.get(name), 404)
 
 

@@ -23,7 +23,12 @@ std::string create_of(const std::string& key, const std::string& name = "lock") 
 
 // The queue of node 1, on a state in which "lock" is held.
 struct QueueRig {
-    QueueRig() { apply(create_of("first")); }
+    QueueRig() {
+        std::string raise;
+        fsm::encode_version(fsm::latest_version, raise);
+        apply(raise);
+        apply(create_of("first"));
+    }
     ~QueueRig() {
         queue.clear(now_ns);
         CHECK(queue.sender_count() == 0);
@@ -142,18 +147,36 @@ TEST_CASE("wait queue: giving up refuses an attempt that is still on its way") {
     rig.apply(create_of("other"));
     rig.serve();
 
-    rig.enqueue(2, "key", 2, 0, "lock", 0, true);
-    REQUIRE(rig.serve() == Ids{2});
-    CHECK(fsm::is_name_taken(rig.write_granted("key")));
+    for (const std::uint64_t number : {fsm::give_up_key_number, std::uint64_t{0}}) {
+        rig.enqueue(2, "key", 2, 0, "lock", 0, true);
+        REQUIRE(rig.serve() == Ids{2});
+        CHECK(rig.last.key_number() == number);
+        CHECK(fsm::is_name_taken(rig.write_granted("key")));
+    }
     rig.release();
     CHECK(fsm::is_name_taken(rig.apply(late)));
 
-    rig.serve(100 * ns_per_s);  // its node was frozen
+    rig.queue.clear(rig.now_ns);  // as a new leader
+    rig.serve(100 * ns_per_s);    // the earlier request's node was frozen
     rig.enqueue(3, "key");
     CHECK(rig.serve(0, Reply::TIMED_OUT) == Ids{3});
-    rig.serve(WaitQueue::give_up_retention_ns);
+    rig.enqueue(4, "key", 2, 0, "lock", 0, true);  // a late copy of the give-up
+    REQUIRE(rig.serve() == Ids{4});
+    CHECK(fsm::is_name_taken(rig.write_granted("key")));
     CHECK(rig.queue.size() == 0);
     CHECK(rig.queue.next_turn_ns() == next_turn::never);
+}
+
+TEST_CASE("wait queue: the record of a give-up ends a wait, even if its client then vanishes") {
+    QueueRig rig;
+    rig.enqueue(1, "key");
+    rig.enqueue(2, "other");
+    rig.enqueue(3, "key", 2, 0, "lock", 0, true);
+    REQUIRE(rig.serve() == Ids{3});
+    CHECK(fsm::is_name_taken(rig.write_granted("key")));
+    REQUIRE(rig.machine.get("lock").has_value());
+    rig.release();
+    CHECK(rig.serve() == Ids{2});
 }
 
 TEST_CASE("wait queue: a waiter learns at once that a late write with its key has the name") {
