@@ -9,6 +9,7 @@
 
 #include "server/backup/descent.h"
 #include "server/base/duration.h"
+#include "server/base/printable.h"
 #include "server/store/snapshot/new_cluster.h"
 
 namespace cairn::server {
@@ -29,7 +30,7 @@ BackupAttempt ClusterCheck::admit(const ListedPosition& position) {
     }
     const bool has_record = load_record();
     const std::size_t recorded = own_.size();
-    if (std::exchange(state_.accepts_new_cluster, false)) {
+    if (position.founding_id == options_.accepted_cluster) {
         for (const std::uint64_t cluster : listing.clusters() | std::views::keys) {
             own_.insert(cluster);
         }
@@ -85,15 +86,16 @@ BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupLi
     }
     if (listing.is_fork(position.founding_id)) {
         has_refused_fork_ = true;
-        return refuse(is_second);
+        return refuse(position, is_second);
     }
     if (listing.clusters().contains(position.founding_id)) {
         // The original cluster's backup may resume if a restore drill used the remote while that
         // backup was paused.
-        return is_own(current) ? refuse("has gone on with a successor of this cluster")
+        return is_own(current) ? refuse(position, "has gone on with a successor of this cluster")
                                : BackupAttempt();
     }
-    if (BackupAttempt descent = check_descent(listing); descent.kind != BackupAttempt::Kind::done) {
+    if (BackupAttempt descent = check_descent(position, listing);
+        descent.kind != BackupAttempt::Kind::done) {
         return descent;
     }
     if (is_own(current)) {
@@ -101,13 +103,14 @@ BackupAttempt ClusterCheck::check(const ListedPosition& position, const BackupLi
     }
     const std::int64_t last_seen_ns = listing.clusters().at(current).last_seen_ns;
     if (last_seen_ns > latest_leap_ns(position.index)) {
-        return refuse(is_second);
+        return refuse(position, is_second);
     }
     delay_first_upload(last_seen_ns);
     return {};
 }
 
-BackupAttempt ClusterCheck::check_descent(const BackupListing& listing) {
+BackupAttempt ClusterCheck::check_descent(const ListedPosition& position,
+                                          const BackupListing& listing) {
     using enum BackupAttempt::Kind;
     std::optional<fsm::Catalog> catalog;
     if (const BackupAttempt got = state_.source.read_catalog(catalog); got.kind != done) {
@@ -130,9 +133,9 @@ BackupAttempt ClusterCheck::check_descent(const BackupListing& listing) {
             return {};
         }
     }
-    return refuse(
-        "has the backup of another cluster, from which this one was neither restored nor "
-        "recovered");
+    return refuse(position,
+                  "has the backup of another cluster, from which this one was neither restored nor "
+                  "recovered");
 }
 
 // Leaves out the generations that can't be listed.
@@ -162,13 +165,15 @@ void ClusterCheck::delay_first_upload(std::int64_t last_seen_ns) {
     }
 }
 
-BackupAttempt ClusterCheck::refuse(const std::string& reason) const {
+BackupAttempt ClusterCheck::refuse(const ListedPosition& position,
+                                   const std::string& reason) const {
     return {
         BackupAttempt::Kind::refused,
         fmt::format("{} {}. If the nodes have lost their data, restore it. Otherwise use another "
-                    "directory{}. With --accept-new-cluster, this cluster takes over the backup, "
-                    "and the other one's data expires",
-                    options_.directory, reason, options_.copy_to.empty() ? "" : " and remote")};
+                    "directory{}. With --accept-new-cluster {}, this cluster takes over the "
+                    "backup, and the other one's data expires",
+                    options_.directory, reason, options_.copy_to.empty() ? "" : " and remote",
+                    hexadecimal(position.founding_id))};
 }
 
 bool ClusterCheck::may_expire(const std::string& generation_path) const {

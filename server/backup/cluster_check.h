@@ -39,10 +39,10 @@ class ClusterCheck {
 
  private:
     BackupAttempt check(const ListedPosition& position, const BackupListing& listing);
-    BackupAttempt check_descent(const BackupListing& listing);
+    BackupAttempt check_descent(const ListedPosition& position, const BackupListing& listing);
     std::vector<BackupDirectory> default_generations() const;
     void delay_first_upload(std::int64_t last_seen_ns);
-    BackupAttempt refuse(const std::string& reason) const;
+    BackupAttempt refuse(const ListedPosition& position, const std::string& reason) const;
     bool is_own(std::uint64_t cluster) const {
         return options_.copy_to.empty() || own_.contains(cluster);
     }

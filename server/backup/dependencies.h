@@ -30,7 +30,8 @@ struct FollowOptions {
     std::optional<std::int64_t> keep_ns;  // none: nothing is deleted
     bool follows = false;                 // otherwise it ends once the directory is up to date
     bool all_stores = false;
-    bool accepts_new_cluster = false;
+    // A founding id that may take over the backup of other clusters; 0: none.
+    std::uint64_t accepted_cluster = 0;
     std::string copy_to;  // a path of rclone; empty: none
     std::string after;    // a shell command that copies the directory; empty: none
     std::int64_t after_interval_ns = 60'000'000'000;  // applies to `copy_to` and `after`

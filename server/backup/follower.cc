@@ -33,8 +33,7 @@ class BackupFollower {
     BackupFollower(const FollowOptions& options, const BackupDependencies& dependencies)
         : options_(options),
           source_(dependencies.source),
-          state_{dependencies, FileRemover(options, dependencies.disk),
-                 options.accepts_new_cluster} {}
+          state_{dependencies, FileRemover(options, dependencies.disk)} {}
 
     Expected<FollowResult> run();
 

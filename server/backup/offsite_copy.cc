@@ -66,9 +66,11 @@ void OffsiteCopy::retire_expired(const RetiredFiles& files) {
                kept->file.time_ns >= expiry_ns_;
     };
     const auto pruned = std::ranges::find_if(files, is_pruned_base);
-    if (pruned != files.end() &&
-        (options_.accepts_new_cluster ||
-         clusters_among(remote_) == clusters_among({{pruned->second, 0}}))) {
+    if (pruned == files.end()) {
+        return;
+    }
+    const std::set<std::uint64_t> followed = clusters_among({{pruned->second, 0}});
+    if (followed.contains(options_.accepted_cluster) || followed == clusters_among(remote_)) {
         retired_.merge(std::exchange(expired_, {}));
     }
 }
@@ -76,7 +78,7 @@ void OffsiteCopy::retire_expired(const RetiredFiles& files) {
 Expected<> OffsiteCopy::list_remote() {
     const std::string used = work_directory_ + "/used";  // the remote had files at the last listing
     const bool was_used = with_.disk.status(used).has_value();
-    Expected<FileSizes> listed = with_.remote.list(was_used);
+    Expected<FileSizes> listed = with_.remote.list();
     RAFT_RETURN_IF_FAILED(listed);
     remote_ = *std::move(listed);
     std::erase_if(remote_, [](const auto& each) { return !BackupPath::parse(each.first); });

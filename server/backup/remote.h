@@ -25,9 +25,8 @@ class Remote {
     virtual bool was_interrupted() const = 0;
 
     // A remote that doesn't exist is empty. Files of another password are invisible, so listing
-    // fails if the remote has only those, unless they can be another backup in another path.
-    // `is_known_path` rules that out.
-    virtual Expected<FileSizes> list(bool is_known_path) = 0;
+    // fails if the remote has only those, in whichever path.
+    virtual Expected<FileSizes> list() = 0;
     // These skip files that the source doesn't have, and go on after a file that fails. Such a file
     // may be left incomplete.
     virtual Expected<> download(const FileSizes& files, const std::string& directory) = 0;

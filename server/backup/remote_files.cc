@@ -85,7 +85,7 @@ Expected<> RemoteFiles::download(FileSizes& wanted) {
 // A file that has arrived before is downloaded again, as a control. If it arrives and others don't,
 // the fault lies with those files, and not with the network or the credentials.
 void RemoteFiles::retry(FileSizes wanted) {
-    Expected<FileSizes> listed = remote_.list(true);
+    Expected<FileSizes> listed = remote_.list();
     if (!listed || listed->empty()) {
         status_ = Error::unavailable(listed ? "its files have disappeared" : listed.error().text);
         return;

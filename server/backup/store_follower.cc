@@ -141,7 +141,6 @@ BackupAttempt StoreFollower::step(const ListedPosition& position) {
         is_behind_ = false;
         return attempt;
     }
-    state_.accepts_new_cluster = false;
     position_ = is_behind_ ? "" : position.text;
     if (state_.result) {
         renew_base();
@@ -331,9 +330,10 @@ BackupAttempt StoreFollower::fetch_base() {
 }
 
 BackupAttempt StoreFollower::check_cluster(std::uint64_t founding_id) const {
-    const std::uint64_t known = store_ && !options_.all_stores && !state_.accepts_new_cluster
-                                    ? store_->directory().founding_id()
-                                    : 0;
+    const std::uint64_t known =
+        store_ && !options_.all_stores && founding_id != options_.accepted_cluster
+            ? store_->directory().founding_id()
+            : 0;
     if (founding_id == 0) {
         return {Kind::unavailable, "the cluster is still starting"};
     }
@@ -346,7 +346,8 @@ BackupAttempt StoreFollower::check_cluster(std::uint64_t founding_id) const {
             Kind::refused,
             in_quotes(options_.directory, 1000) +
                 " has the backup of another cluster or store; check --endpoint and --store, or use "
-                "a new directory or --accept-new-cluster after a restore or recovery"};
+                "a new directory. After a restore or recovery, add --accept-new-cluster " +
+                hexadecimal(founding_id)};
     }
     return {};
 }

@@ -31,7 +31,6 @@ struct FollowerState : BackupDependencies {
     BackupAttempt download(const std::string& path, std::optional<LoadedSnapshot>& backup);
 
     FileRemover remover;
-    bool accepts_new_cluster = false;     // the flag counts only for the first cluster
     Expected<> result = {};               // an error ends the backup
     std::uint64_t checkpoint_number = 0;  // the highest so far
     bool needs_fetch = false;             // --copy-to may have files that the directory lacks

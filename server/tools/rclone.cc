@@ -220,18 +220,18 @@ Expected<> Rclone::read_listing(const std::vector<std::string>& arguments, FileS
     return last_status_ == directory_not_found && files.empty() ? Expected<>() : result;
 }
 
-Expected<FileSizes> Rclone::list(bool is_known_path) {
+Expected<FileSizes> Rclone::list() {
     FileSizes files;
     RAFT_RETURN_IF_FAILED(
         read_listing({remote_, "--recursive", "--files-only", "--fast-list"}, files));
     exists_ = last_status_ == 0;
-    RAFT_RETURN_IF_FAILED(check_password(files, is_known_path));
+    RAFT_RETURN_IF_FAILED(check_password(files));
     return files;
 }
 
 // A crypt remote hides the files of other passwords. As an alias, the same remote lists them all
 // by their encrypted names. A path within the remote is encrypted too, so this looks at the top.
-Expected<> Rclone::check_password(const FileSizes& listed, bool is_known_path) {
+Expected<> Rclone::check_password(const FileSizes& listed) {
     const std::string top = top_of_remote(remote_);
     if (top.empty() || (is_password_checked_ && has_readable_name(listed))) {
         return {};
@@ -257,11 +257,12 @@ Expected<> Rclone::check_password(const FileSizes& listed, bool is_known_path) {
     };
     const bool has_other_password = result && std::ranges::count_if(stored, is_encrypted) >
                                                   std::ranges::count_if(names, is_decrypted);
-    if (has_other_password && !has_readable_name(names) && !has_readable_name(listed) &&
-        (is_known_path || top == remote_)) {
+    if (has_other_password && !has_readable_name(names) && !has_readable_name(listed)) {
         return Error::unavailable(
             "the remote's files are encrypted with another password; use the password of the "
-            "original rclone configuration (a new backup needs another path and directory)");
+            "original rclone configuration. A new backup with a new password needs a new "
+            "directory, "
+            "and its own folder of the bucket in the setting `remote` of that configuration");
     }
     if (!std::exchange(is_password_checked_, true) && has_other_password) {
         std::fputs(

@@ -40,7 +40,7 @@ class Rclone final : public Remote {
     void set_stop_token(std::stop_token stop) override { stop_ = std::move(stop); }
     bool was_interrupted() const override { return last_status_ < 0 || last_status_ > 127; }
 
-    Expected<FileSizes> list(bool is_known_path) override;
+    Expected<FileSizes> list() override;
     Expected<> download(const FileSizes& files, const std::string& directory) override;
     Expected<> upload(const FileSizes& files, const std::string& directory, bool replaces) override;
     Expected<> remove(const FileSizes& files) override;
@@ -50,7 +50,7 @@ class Rclone final : public Remote {
     // A probe prints nothing, and can open a crypt remote as an alias.
     Expected<> read_listing(const std::vector<std::string>& arguments, FileSizes& files,
                             bool is_probe = false);
-    Expected<> check_password(const FileSizes& listed, bool is_known_path);
+    Expected<> check_password(const FileSizes& listed);
     void find_config();
     Expected<> run(std::vector<std::string> words, std::uint64_t extra_s = 0,
                    int output = STDERR_FILENO, bool is_probe = false);

@@ -84,8 +84,7 @@ Expected<> RemoteBackup::open(const std::string& path, std::chrono::seconds time
     directory_ = *std::move(directory);
     const std::string cache = directory_->path() + "/files";
     RAFT_RETURN_IF_FAILED(with_path(cache, raft::posix_file_system().create_directories(cache)));
-    const Expected<FileSizes> listed =
-        rclone_.emplace(path, directory_->path(), time_limit).list(true);
+    const Expected<FileSizes> listed = rclone_.emplace(path, directory_->path(), time_limit).list();
     if (!listed) {
         return Error::unavailable("the remote can't be read: " + listed.error().text +
                                   "; check its name and RCLONE_CONFIG");

@@ -130,9 +130,11 @@ backup:
   # Durations have the units d, h, m and s.
   keep: 7d
   uploadInterval: 1m
-  # Creates an empty cluster whatever the bucket has, and continues the backup with a cluster that wasn't restored from it.
-  # Turn it off again afterwards.
+  # Creates an empty cluster even if the bucket has a backup or can't be read. That backup stays as it is.
   acceptNewCluster: false
+  # The founding id of a cluster that may take over the bucket's backup, although it wasn't restored from it.
+  # The other cluster's data then expires.
+  newClusterId: ""
   # A secret whose key `token` has the output of `cairn token create NAME --backup --all-stores`.
   # By default, the backup uses the administrator's token.
   tokenSecret: ""

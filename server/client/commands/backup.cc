@@ -1,6 +1,7 @@
 // `cairn backup`.
 #include "server/client/backup/backup.h"
 
+#include <charconv>
 #include <cstdint>
 #include <filesystem>
 
@@ -37,6 +38,16 @@ server::Expected<std::string> parse_after_command(const std::string& text) {
 server::Expected<std::string> parse_remote(const std::string& text) {
     return checked_text(text, !text.empty() && !text.starts_with('-'),
                         "a path of rclone, such as offsite:cairn");
+}
+
+server::Expected<std::uint64_t> parse_founding_id(const std::string& text) {
+    std::uint64_t id = 0;
+    std::from_chars(text.data(), text.data() + text.size(), id, 16);
+    if (id == 0 || server::hexadecimal(id) != text) {
+        return server::parse_error(server::in_quotes(text) +
+                                   " is not a founding id; cairn status shows its 16 digits");
+    }
+    return id;
 }
 
 // Whether the remote is a local path in the directory, or the directory itself.
@@ -106,9 +117,10 @@ class BackupCommand final : public ClusterCommand {
                      "Save every store with its quota and tokens in the directory, which\nkeeps "
                      "its earlier moments")
             ->excludes("--from-etcd", "--consistency", "--min-index", "--curl");
-        app.add_flag("--accept-new-cluster", directory_.accepts_new_cluster,
-                     "Continue the directory with this cluster, although it wasn't restored\n"
-                     "or recovered from the one in there. Pass it only once");
+        add_option(app, "--accept-new-cluster", "ID", directory_.accepted_cluster,
+                   parse_founding_id,
+                   "Let the cluster with this founding id continue the directory, although\n"
+                   "it wasn't restored or recovered from the cluster in there");
         add_option(app, "--copy-to", "REMOTE", directory_.copy_to, parse_remote,
                    "Keep a copy in this path of rclone, and fetch from it what the\n"
                    "directory lacks. The age of the backup then counts only the copy")
@@ -134,7 +146,7 @@ class BackupCommand final : public ClusterCommand {
         reject_if(app.count("--after-interval") > 0 && directory_.after.empty() &&
                       directory_.copy_to.empty(),
                   "--after-interval requires --after or --copy-to");
-        reject_if(directory_.accepts_new_cluster && !directory_.follows && !directory_.all_stores,
+        reject_if(directory_.accepted_cluster != 0 && !directory_.follows && !directory_.all_stores,
                   "--accept-new-cluster requires --follow or --all-stores");
         reject_if(is_within(directory_.copy_to, options_.output),
                   "--copy-to must be outside of the directory");

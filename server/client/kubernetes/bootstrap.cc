@@ -26,7 +26,7 @@ server::Expected<> check_bucket_for_creation(server::RemoteBackup::State bucket,
         return server::Error::refused(
             "no cluster was created, because the bucket has a backup. To restore it, set "
             "restore.enabled=true,backup.enabled=false. To start empty, choose another "
-            "bucket.remote, or set backup.acceptNewCluster=true, which lets that backup expire");
+            "bucket.remote, or set backup.acceptNewCluster=true");
     }
     return server::Error::refused(fmt::format(
         "no cluster was created, because the bucket can't be read and may have a backup ({}). "

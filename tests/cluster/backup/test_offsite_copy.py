@@ -18,6 +18,10 @@ def production(make_cluster, directory, *options, kind=Service):
     return service, red
 
 
+def founding_id(cluster):
+    return eventually(lambda: cluster.leader().client().request("GET", "/v1/cluster").json.get("founding_id"), "it is founded")
+
+
 def test_local_harm_never_reaches_the_remote(make_cluster, directory):
     def change_base(edit):
         base = next(service.path.glob("stores/red/*/*.backup"))
@@ -56,6 +60,10 @@ def test_another_password_is_refused(make_cluster, directory):
             service.set_password("second", path)
             service.start().wait_for_log("encrypted with another password")
             service.stop(1)
+        with EncryptedService(service.cluster, f"{directory}/new-machine", service.remote) as replacement:
+            replacement.set_password("second", "folder")
+            replacement.start().wait_for_log("use the password of the original")
+            replacement.stop(1)
         assert files_in(service.remote) == before
         shutil.rmtree(service.remote)
         service.remote.mkdir()
@@ -124,7 +132,7 @@ def test_a_drill_never_becomes_the_backup_that_is_restored(make_cluster, directo
     for options in ((), ("--to", then)):
         assert restored_counts(copy, service.remote, *options) == {"default": 0, "red": 2}
     assert "is ignored" in verify(copy, service.remote)["warnings"][0]
-    with drill.start("--accept-new-cluster"):
+    with drill.start("--accept-new-cluster", founding_id(drill.cluster)):
         drill.wait_saved()
         drill.stop()
     assert restored_counts(copy, service.remote) == {"default": 3, "red": 1}
@@ -168,15 +176,31 @@ def test_only_a_descendant_is_followed(make_cluster, directory):
         cairn(cluster, "backup", f"{directory}/other")
         shutil.rmtree(service.path)
         service.cluster = restore(make_cluster, cluster, f"{directory}/other")
-        assert "--accept-new-cluster" in service.start().wait_end(1)
+        assert f"--accept-new-cluster {founding_id(service.cluster)}" in service.start().wait_end(1)
         cairn(cluster, "backup", "--all-stores", service.path, status=1)
         assert restored_counts(cluster, service.remote) == {"default": 0, "red": 2}
-        service.start("--accept-new-cluster").wait_saved()
+        service.start("--accept-new-cluster", founding_id(service.cluster)).wait_saved()
         service.stop()
     assert restored_counts(cluster, service.remote) == {"default": 0}
     cairn(cluster, "backup", "--all-stores", f"{directory}/own")
     refused = cairn(cluster, "backup", "--all-stores", f"{directory}/own", "--copy-to", service.remote, status=1)
     assert "another cluster than the directory" in refused.stderr
+
+
+def test_a_forgotten_option_accepts_no_further_cluster(make_cluster, directory):
+    first, second, empty = (make_cluster(1) for _ in range(3))
+    Store(second, "default").write("a", "real data")
+    for path, scope in ((f"{directory}/all", "--all-stores"), (f"{directory}/one", "--store=default")):
+        with following(first, path, scope):
+            eventually(lambda: any(pathlib.Path(path).rglob("*.backup")), "the cluster is saved")
+        accepted = ("--accept-new-cluster", founding_id(second))
+        assert " ".join(accepted) in cairn(second, "backup", path, "--follow", scope, status=1).stderr
+        with following(second, path, scope, *accepted):
+            eventually(lambda: any(pathlib.Path(path).rglob(f"*{accepted[1]}*.backup")), "the cluster is saved")
+        refused = cairn(empty, "backup", path, "--follow", "--keep=1ms", scope, *accepted, status=1)
+        assert f"--accept-new-cluster {founding_id(empty)}" in refused.stderr
+        saved = {file.name.split("-")[0] for file in pathlib.Path(path).rglob("*.backup")}
+        assert founding_id(second) in saved and founding_id(empty) not in saved, (scope, saved)
 
 
 def test_a_stop_uploads_the_last_changes_or_fails(make_cluster, directory):
@@ -269,7 +293,9 @@ def test_verify_fails_for_a_store_that_was_missed(make_cluster, directory):
 
 def test_invalid_options(cluster, directory):
     path = f"{directory}/all"
-    for options in (("--follow", "--copy-to", "x:"), ("--all-stores", "--copy-to", ""), ("--accept-new-cluster",),
+    for options in (("--follow", "--copy-to", "x:"), ("--all-stores", "--copy-to", ""),
+                    ("--accept-new-cluster", "00000000000000ab"), ("--all-stores", "--accept-new-cluster"),
+                    ("--all-stores", "--accept-new-cluster", "true"), ("--all-stores", "--accept-new-cluster", "0" * 16),
                     ("--all-stores", "--copy-to", f"{path}/copy"),
                     ("--all-stores", "--follow", "--copy-to", "x:", "--after", "true")):
         cairn(cluster, "backup", path, *options, status=2)

@@ -186,10 +186,18 @@ def test_the_name_of_a_remote_is_no_local_path(make_cluster, directory):
 
 def test_two_backups_with_their_own_passwords_share_a_bucket(make_cluster, directory):
     bucket = Bucket(make_cluster(1), directory)
-    for name in ("offsite", "other"):
+    bucket.run("backup", "--all-stores", "offsite-backup", "--copy-to", "offsite:prod")
+    before = files_in(bucket.objects)
+    refused = bucket.run("backup", "--all-stores", "other-backup", "--copy-to", "other:prod", status=1)
+    assert "own folder" in refused.stderr and files_in(bucket.objects) == before
+    # A backup that is in the bucket already goes on. A new one gets its own folder.
+    bucket.run("backup", "--all-stores", "other-backup")
+    bucket.rclone("copy", bucket.home / "other-backup", "other:other")
+    bucket.rclone("config", "create", "third", "crypt", f"remote={bucket.objects}/third", "password=third", "--obscure")
+    for name, path in (("offsite", "prod"), ("other", "other"), ("third", "")):
         new_store(bucket.cluster, name)
-        bucket.run("backup", "--all-stores", f"{name}-backup", "--copy-to", f"{name}:{name}")
-        assert name in counts(bucket.restore(source=f"{name}:{name}"))
+        bucket.run("backup", "--all-stores", f"{name}-backup", "--copy-to", f"{name}:{path}")
+        assert name in counts(bucket.restore(source=f"{name}:{path}"))
     bucket.rclone("config", "update", "other", "password=changed", "--obscure")
     before = files_in(bucket.objects)
     changed = bucket.run("backup", "--all-stores", "other-backup", "--copy-to", "other:other", status=1)

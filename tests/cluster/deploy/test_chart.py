@@ -106,6 +106,17 @@ def test_values_choose_the_jobs(directory):
     assert jobs("upgradeHooks.enabled=false").keys() == {"create"}
 
 
+def test_only_the_named_cluster_takes_the_backup_over(directory):
+    def accepted(values):
+        (arguments,) = [item["spec"]["template"]["spec"]["containers"][0]["args"]
+                        for (kind, name), item in render(directory, f"backup.enabled=true,{values}").items()
+                        if kind == "StatefulSet" and name.endswith("-backup")]
+        return [word for word in arguments if word.startswith("--accept-new-cluster")]
+
+    assert accepted("backup.acceptNewCluster=true") == []
+    assert accepted("backup.newClusterId=00c0ffee00c0ffee") == ["--accept-new-cluster=00c0ffee00c0ffee"]
+
+
 def test_packaged_chart_has_the_optional_objects(directory):
     helm(directory, "package", CHART, "--version", "1.2.3")
     objects, monitoring = render(directory, EVERYTHING, "cairn-1.2.3.tgz"), f"{manual.ROOT}/deploy/monitoring"

@@ -57,7 +57,7 @@ bool SimBucket::fails(const char* operation, const std::string& name) {
            random_.chance(failures_of_10000);
 }
 
-server::Expected<server::FileSizes> SimBucket::list(bool /*is_known_path*/) {
+server::Expected<server::FileSizes> SimBucket::list() {
     server::FileSizes files;
     if (fails("list", "")) {
         return server::Error::unavailable("the listing failed");

@@ -65,7 +65,7 @@ class SimBucket final : public server::Remote {
 
     void set_stop_token(std::stop_token /*stop*/) override {}
     bool was_interrupted() const override { return false; }
-    server::Expected<server::FileSizes> list(bool is_known_path) override;
+    server::Expected<server::FileSizes> list() override;
     server::Expected<> download(const server::FileSizes& files,
                                 const std::string& directory) override;
     server::Expected<> upload(const server::FileSizes& files, const std::string& directory,

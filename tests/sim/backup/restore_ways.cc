@@ -94,7 +94,7 @@ std::string run_commands(const OpenListing& open, const ModelCluster& cluster,
 RemoteView::RemoteView(SimBucket::Content& content, const BackupClock& clock)
     : disk_(clock),
       client_(content, disk_, clock, Random(0)),
-      files_(client_, client_.list(true).value(), "offsite:/", disk_.files(), "/cache") {}
+      files_(client_, client_.list().value(), "offsite:/", disk_.files(), "/cache") {}
 
 server::BackupListing& RemoteView::open(const std::set<std::string>& skipped) {
     const server::Expected<> opened = listing_.emplace(files_).open("offsite:", skipped);

@@ -105,10 +105,11 @@ struct Scene {
     void follow_store() {
         run.options.all_stores = false;
         run.options.copy_to.clear();
-        run.options.accepts_new_cluster = true;
         follow_cleanly(run, 1);
         follow_abandoned_past("default");
         run.cluster.bootstrap();
+        run.options.accepted_cluster =
+            run.cluster.current().at("default")->meta.configuration.founding_id;
         follow_cleanly(run, 1);
     }
 
@@ -148,7 +149,7 @@ class Restorer {
         if (!uses_bucket_) {
             return read_listing(server::BackupListing(files()), "/copy", request);
         }
-        Expected<server::FileSizes> listed = bucket_.list(true);
+        Expected<server::FileSizes> listed = bucket_.list();
         RAFT_RETURN_IF_FAILED(listed);
         server::RemoteFiles remote(bucket_, *std::move(listed), "offsite:/", files(),
                                    fmt::format("/cache-{}", ++reads_));

@@ -37,8 +37,8 @@ spec:
             - {{ print "--copy-to=" .Values.bucket.remote | quote }}
             - --after-interval={{ .Values.backup.uploadInterval }}
             {{- end }}
-            {{- if .Values.backup.acceptNewCluster }}
-            - --accept-new-cluster
+            {{- with .Values.backup.newClusterId }}
+            - --accept-new-cluster={{ . }}
             {{- end }}
           env:
             {{- include "cairn.clientEnv" . | nindent 12 }}
