@@ -19,6 +19,10 @@ DiskMonitor::DiskMonitor(const NodeContext& node, std::int64_t now_ns)
       checks_(options_.snapshot_stall_ns),
       next_check_ns_(now_ns + options_.check_interval_ns),
       damage_count_(options_.was_damaged_at_start ? 1 : 0) {
+    if (const auto* const directory = options_.directory) {
+        free_bytes_ =
+            directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
+    }
     node.stores.for_each(
         [this](const Replica& replica) { damage_count_ += replica.is_damaged() ? 1 : 0; });
 }
@@ -36,7 +40,10 @@ void DiskMonitor::tick(std::int64_t now_ns) {
     const bool has_grown =
         node_.state.used.changed_bytes >
         checked_change_bytes_ + std::max<std::uint64_t>(free_bytes_ / 8, 8U << 20);
-    if (options_.directory != nullptr && (now_ns >= next_check_ns_ || has_grown) && !is_checking_) {
+    // The checks share the snapshots' thread, which has a low priority. If writers outran them,
+    // the log would take the space for the next snapshot.
+    node_.state.is_disk_plan_outdated = has_grown && is_busy();
+    if (options_.directory != nullptr && (now_ns >= next_check_ns_ || has_grown) && !is_busy()) {
         checked_change_bytes_ = node_.state.used.changed_bytes;
         next_check_ns_ = now_ns + options_.check_interval_ns;
         begin_check();
@@ -122,8 +129,7 @@ void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     } else if (change == StallDetector::Change::ended) {
         spdlog::warn("the disk responds again after {} ms", log_writes_.stalled_ns() / ns_per_ms);
     }
-    if (checks_.observe(is_checking_ ? check_count_ + 1 : 0, now_ns) ==
-        StallDetector::Change::began) {
+    if (checks_.observe(is_busy() ? check_count_ + 1 : 0, now_ns) == StallDetector::Change::began) {
         spdlog::error("the disk of the snapshots has not responded for {} ms",
                       checks_.stalled_ns() / ns_per_ms);
     }

@@ -70,6 +70,7 @@ class DiskMonitor {
     bool can_peers_repair() const;
     void warn_of_loss();
     void watch_stalls(std::int64_t now_ns);
+    bool is_busy() const { return is_checking_ || space_.is_measuring(); }
     void begin_check();
     void on_checked(const Findings& findings);
 

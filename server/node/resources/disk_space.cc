@@ -67,7 +67,7 @@ void DiskSpace::on_measured(std::uint64_t free_bytes) {
     if (!is_short) {
         changed_bytes_ = node_.state.used.changed_bytes;
         failing_since_ns_.reset();
-    } else if (!is_measuring_) {
+    } else {
         measure_files();
     }
 }

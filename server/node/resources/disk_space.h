@@ -23,7 +23,9 @@ class DiskSpace {
     explicit DiskSpace(const NodeContext& node) : node_(node) {}
 
     // Call this whenever the free space has been measured. Only a short disk makes it measure more.
+    // Don't call it again while is_measuring().
     void on_measured(std::uint64_t free_bytes);
+    bool is_measuring() const { return is_measuring_; }
 
  private:
     void measure_files();

@@ -70,6 +70,9 @@ void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const Mem
     does_large_wait_ = false;
     const std::uint64_t growth_bytes_max = node.disk_plan.log_growth_bytes_max;
     disk_ = {growth_bytes_max - std::min(growth_bytes_max, log_growth_bytes), growth_bytes_max};
+    if (node.is_disk_plan_outdated) {
+        disk_ = {0, std::min<std::uint64_t>(growth_bytes_max, log_bytes_max_)};
+    }
     measure_logs(now_ns);
 }
 

@@ -11,6 +11,7 @@ import cluster as harness
 import greedy
 import metrics
 from disks import small_disk
+from paused_threads import paused_thread
 from program import run
 from stores import eventually, expect
 
@@ -63,6 +64,22 @@ def test_many_writers_overwrite_on_a_short_disk(make_cluster):
                            for first in range(8)]:
                 finish(120)
         node.wait_for_log(DROPPING)
+
+
+def test_writers_wait_for_a_snapshot_thread_that_gets_no_processor(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 310):
+        start(cluster, 4096)
+        node.take_snapshot()
+        with paused_thread(node.process.pid, "cairn-snap"), contextlib.closing(node.client(60)) as client:
+            responses = (client.request("PUT", f"/v1/raw/v/{count % 750}?timeout=2s", value(count % 750, count // 750))
+                         for count in range(4000))
+            refusal = next(response for response in responses if response.status not in (200, 201))
+        assert refusal.status in (503, 504), refusal
+        for generation in range(2):
+            write(node, range(750), generation)
+        assert "No space left" not in node.log_tail(4000)
 
 
 def test_the_leader_drops_versions_for_the_short_disk_of_a_follower(make_cluster):
