@@ -94,7 +94,7 @@ std::optional<HttpResponse> check_destination(ApiRequest& request) {
     return std::nullopt;
 }
 
-// Reads the headers that the route supports.
+// Reads the headers that the route supports. A write must not go on without its condition.
 std::optional<Problem> read_conditions(ApiRequest& request) {
     const HttpRequest& http = request.http;
     const std::uint64_t inputs = request.route->inputs;
@@ -104,6 +104,10 @@ std::optional<Problem> read_conditions(ApiRequest& request) {
             request.if_match.tags.size() > 1 || http.count("If-Match") > 1) {
             return invalid("If-Match must be one index, such as 42 or \"42\", or *.");
         }
+    } else if (request.is_write && http.count("If-Match") > 0) {
+        return invalid(
+            "This request doesn't support If-Match. Send it with a PUT, PATCH or DELETE of one "
+            "value, or put the condition into a transaction.");
     }
     if ((inputs & Input::if_none_match) != 0) {
         request.if_none_match = parse_precondition(http.header("If-None-Match"));
@@ -111,6 +115,10 @@ std::optional<Problem> read_conditions(ApiRequest& request) {
             http.count("If-None-Match") > 1) {
             return invalid("If-None-Match must be * or indexes, such as 42 or \"42\".");
         }
+    } else if (request.is_write && http.count("If-None-Match") > 0) {
+        return invalid(
+            "This request doesn't support If-None-Match. Send it with a PUT of one value, or put "
+            "the condition into a transaction.");
     }
     if (const auto key = http.header("Idempotency-Key");
         (inputs & Input::idempotency_key) != 0 && key.data() != nullptr) {

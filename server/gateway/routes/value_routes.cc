@@ -212,9 +212,6 @@ Result<Patch> parse_patch(const ApiRequest& request) {
     if (!patch) {
         return patch;
     }
-    if (request.http.count("If-None-Match") != 0) {
-        return invalid("PATCH doesn't support If-None-Match. To create a value, use PUT.");
-    }
     const bool is_conditional = request.if_match.kind != Precondition::Kind::absent;
     Add* const add = std::get_if<Add>(&*patch);
     if (add != nullptr && add->prev_index && is_conditional) {
@@ -284,9 +281,6 @@ HttpResponse deleted_response(const ApiRequest& request, const RemovedValue& rem
 }
 
 Result<Delete> parse_delete(const ApiRequest& request) {
-    if (request.http.count("If-None-Match") > 0) {
-        return invalid("DELETE does not support If-None-Match; use If-Match.");
-    }
     return Delete{request.name, request.if_match.required_index(), guard_of(request)};
 }
 
@@ -320,10 +314,6 @@ HttpResponse output_response(const ApiRequest& request, const fsm::Output& outpu
 }
 
 Awaitable<HttpResponse> post_input(ApiRequest& request) {
-    if (request.http.count("If-Match") > 0 || request.http.count("If-None-Match") > 0) {
-        co_return invalid(
-            "POST does not support If-Match and If-None-Match; set prevIndex in the command.");
-    }
     // Required, because pages of other sites can send a POST without one.
     if (!request.has_content_type(protobuf_type) && !request.has_json_body()) {
         co_return unsupported_media_type(

@@ -66,6 +66,21 @@ def test_methods_are_those_of_the_document(cluster):
         assert listed == {method.upper() for method in methods}, (path, listed)
 
 
+def test_no_write_ignores_a_condition(make_cluster):
+    node = make_cluster(1).nodes[0]
+    index = node.client().put("app/a", "1").json["index"]
+    refused = set()
+    for path, method, operation in operations(document(node)):
+        target = re.sub(r"\{\w+\}", "9", path) + ("?prefix=app/" if path == "/v1/values" else "")
+        unsupported = {"If-Match", "If-None-Match"} - {each["name"] for each in operation["parameters"]}
+        for header in () if method == "GET" or path.startswith(("/ofrep/", "/v1/authenticate")) else unsupported:
+            answer = node.client().request(method, target, headers={header: "*"})
+            assert answer.status == 400 and header in answer.json["detail"], (method, target, header, answer)
+            refused.add((method, path))
+    assert {("DELETE", "/v1/values"), ("POST", "/v1/txn"), ("POST", "/v1/sync")} <= refused, refused
+    assert node.client().get("app/a").json["index"] == index
+
+
 def test_schemas_are_json_schema(cluster):
     described = document(cluster.nodes[0])
     for name, schema in described["components"]["schemas"].items():
