@@ -63,7 +63,8 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  24  binding a certificate name fails if a user owns it; administrators reserve and release names
 //  25  transactions of 10,000 operations, which can omit previous values; comments (attribution.h)
 //  26  values record whether they are locks, and their type (marks.h); moves (attribution.h);
-//      counters (counter.h); the history on disk stores large values once, and has digests
+//      counters (counter.h); outside identities; updates of tokens; the history on disk stores
+//      large values once, and has digests
 using Version = std::uint32_t;
 constexpr Version latest_version = 26;
 constexpr Version tokens_version = 4;

@@ -221,7 +221,7 @@ service_sources = files(
   'service/write_repeat.cc',
 )
 
-# undo, revert, copy and rename: the planner, and the call that runs it on a node
+# undo, revert, copy, rename and sync: the planner, and the call that runs it on a node
 plan_sources = files(
   'plan/collector.cc',
   'plan/copy.cc',

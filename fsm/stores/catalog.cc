@@ -223,26 +223,16 @@ void Catalog::record_backups(const server::v1::SavedBackups& saved, std::int64_t
     }
 }
 
-Catalog Catalog::downgraded(Version version) const {
+Catalog Catalog::without_labels() const {
     Catalog copy = *this;
+    // Stored digests have the ancestors in their old encoding.
     for (const std::uint64_t ancestor : std::exchange(copy.ancestors_, {})) {
-        copy.add_ancestor(ancestor, version);
+        copy.add_ancestor(ancestor, extensions_version - 1);
     }
-    // An earlier cluster version can bind a name without recording it.
-    copy.certificates_.is_complete &= version >= bound_certificates_version;
-    if (version < extensions_version) {
-        copy.certificates_ = {};
-    }
-    if (version < client_addresses_version) {
-        copy.client_addresses_.clear();
-    }
-    if (version < cluster_backup_version) {
-        copy.backup_times_ns_.clear();
-        copy.own_name_.clear();
-    }
-    if (version < freeze_version) {
-        copy.reservations_.clear();
-    }
+    copy.certificates_ = {};
+    copy.client_addresses_.clear();
+    copy.backup_times_ns_.clear();
+    copy.own_name_.clear();
     return copy;
 }
 

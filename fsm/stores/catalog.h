@@ -133,11 +133,9 @@ class Catalog {
     void set_own_name(std::string name) { own_name_ = std::move(name); }
     // What the members last advertised to a leader. Empty before cluster version 20.
     const ClientAddresses& client_addresses() const { return client_addresses_; }
-    // Returns a copy without what later versions have added.
-    Catalog downgraded(Version version) const;
     // Returns a copy without backup times, own name, client addresses and certificates. Digests use
     // it, because a restore must reproduce them.
-    Catalog without_labels() const { return downgraded(cluster_backup_version - 1); }
+    Catalog without_labels() const;
 
     // Carries out the command of the entry `index`, on a copy that isn't published yet. For
     // Status::already_exists, the output's index is the id of the store that has the name.

@@ -90,10 +90,7 @@ class LoginCommand final : public LoginBase {
     }
 
     Json choose_issuer(Session& session) const {
-        const auto list = call(session.endpoints, ListIssuers());
-        if (!list && list.asked.reply.status != 404 && list.asked.reply.status != 401) {
-            throw RequestFailure{list.asked, {}};  // older nodes respond with those two
-        }
+        const auto list = call_or_throw(session, ListIssuers());
         Json names = Json::array();
         Json chosen;
         for (const Json& issuer : list->issuers) {

@@ -59,10 +59,7 @@ void report_later_writes(const std::string& name, const Json& found, Session& se
 
 Json find_last_write(const std::string& name, std::string author, Session& session) {
     if (author.empty()) {
-        const Json identity = call_or_throw(session, GetIdentity())->all;
-        // Older nodes don't return `by`.
-        author = identity.contains("by") ? string_of(identity, "by")
-                                         : string_of(member_of(identity, "token"), "name");
+        author = string_of(call_or_throw(session, GetIdentity())->all, "by");
     }
     Json found;
     Json newest;

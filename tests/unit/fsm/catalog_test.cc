@@ -190,8 +190,7 @@ TEST_CASE("catalog: bound certificates are limited, and complete only where node
     const BoundCertificates read =
         Catalog::decode(catalog.encode()).value_or(Catalog()).certificates();
     CHECK((read.has("root") && !read.has("alice") && read.ids.size() == 2 && read.is_complete));
-    CHECK(catalog.downgraded(users_version).certificates() == BoundCertificates{read.ids});
-    CHECK(catalog.downgraded(users_version - 1).encode() == Catalog().encode());
+    CHECK(catalog.without_labels().encode() == Catalog().encode());
     catalog.end_changes();
     CHECK(catalog.certificates() == BoundCertificates{read.ids});
     for (std::uint64_t id = 1; id <= BoundCertificates::ids_max; ++id) {
@@ -206,7 +205,7 @@ TEST_CASE("catalog: every format has the ancestors, and the old ones have no ext
     Catalog catalog = old;
     catalog.add_ancestor(5, extensions_version);
     old.add_ancestor(5, extensions_version - 1);
-    CHECK(catalog.downgraded(extensions_version - 1).encode() == old.encode());
+    CHECK(catalog.without_labels().encode() == old.encode());
     for (const Catalog* const each : {&old, &catalog}) {
         cairn::server::v1::Catalog message;
         REQUIRE(message.ParseFromString(each->encode()));
