@@ -116,6 +116,16 @@ def test_the_undo_of_an_undo_keeps_the_value(cluster, name):
     assert contents(client, p) == {"z/x": "moved", "a/x": "other"}
 
 
+def test_two_names_that_swap_in_one_write_keep_their_moves(cluster, name):
+    client, (a, b, spare) = ready(cluster), (f"{name}/{rest}" for rest in ("a", "b", "spare"))
+    write(client, {a: "a", b: "b"})
+    indexes = [expect(transact(client, [move(*pair)]), 200).json["index"] for pair in ((a, spare), (b, a), (spare, b))]
+    for wanted in ({"a": "a", "b": "b"}, {"a": "b", "b": "a"}):
+        indexes = [carry_out(client, "undo", indexes=indexes)["index"]]
+        assert contents(client, f"{name}/") == wanted
+        assert sorted(moves_in(changes_at(client, indexes[0]))) == [(a, b, b), (b, a, a)]
+
+
 def test_a_rename_onto_a_copy_is_a_move(cluster, name):
     client, p = ready(cluster), f"{name}/"
     write(client, {p + "old/x": "moved"})

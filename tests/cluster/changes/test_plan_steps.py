@@ -73,6 +73,16 @@ def test_a_step_leaves_out_a_lease_whose_values_an_earlier_step_has_deleted(make
     assert contents(client, "b/") == {"keep": "precious", "more": "other", "z": "precious"}
 
 
+def test_a_step_renames_no_lease_whose_value_an_earlier_step_has_replaced(make_cluster):
+    client = one_node(make_cluster)
+    write(client, {"a/m": "new", "a/n": "next", "a/z": "lease"})
+    expect(client.put("b/m", "old", lease="a/z"), 201)
+    request = {"source": "a/", "to": "b/", "overwrite": True}
+    assert outline(preview(client, "rename", **request))["b/z"] == "lease"
+    assert written_by(each_step(client, "rename", limit=1, **request)) == [["a/m", "b/m"], ["a/n", "b/n"]]
+    assert contents(client, "") == {"a/z": "lease", "b/m": "new", "b/n": "next"}
+
+
 def test_a_source_that_expires_does_not_stop_the_steps(make_cluster):
     client = one_node(make_cluster)
     write(client, {"a/1": "x", "a/3": "x"})
@@ -170,6 +180,14 @@ def test_a_sync_writes_expiries_and_leases_that_it_is_given(make_cluster):
     assert later["expire"].startswith(("2100-01-01", "2099-12-31")) and "lock" not in later and tied["lease"] == "z"
     assert "index" not in carry_out(client, "sync", all=True, values=values)
     expect(send(client, "sync", all=True, values=values, prune=True), 400)
+
+
+def test_a_sync_ties_nothing_to_a_lease_that_it_prunes(make_cluster):
+    client = one_node(make_cluster)
+    write(client, {"app/lease": ""})
+    values = {"plain": "x", "tied": {"value": "x", "lease": "app/lease"}}
+    done = carry_out(client, "sync", prefix="app/", values=values, prune=True)
+    assert outline(done, "app/") == {"lease": "deleted", "plain": "created", "tied": "lease"}
 
 
 def test_syncs_that_prune_at_once_leave_one_of_their_folders(make_cluster):

@@ -682,5 +682,6 @@ def jwt_that_expires_under_streams_and_a_lock(scene):
     file, client = TokenFile(scene), scene.node.client()
     rule = {"name": "jobs", "issuer": "ci", "claims": {"sub": "job"}, "grants": [{"access": "write", "prefix": ""}]}
     stores.expect(client.request("POST", "/v1/tokens", rule), 201)
+    assert scene.start("txn", "first", **file.variables).output() == ["done"]  # it may have to install its interpreter
     file.write(brief := issuer.sign({"groups": ["g" * 36] * 200}, ttl=2 + 2 * harness.slowness))
     check_nothing_is_missed(scene, file, outlive)

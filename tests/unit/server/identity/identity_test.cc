@@ -1,4 +1,5 @@
 // The file of --issuers, the claims of a JWT, and the library that checks signatures.
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -6,6 +7,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
+#include "server/identity/accepted_jwts.h"
 #include "server/identity/issuer_file.h"
 #include "server/identity/jwt.h"
 #include "server/identity/key_set.h"
@@ -92,6 +94,21 @@ TEST_CASE("issuers: flat claims are bounded") {
         nested = {{"a", nested}};
     }
     CHECK(!flatten_claims(nested));
+}
+
+TEST_CASE("issuers: the cache keeps the newest JWTs, however many have passed through it") {
+    const auto key = std::make_shared<int>();
+    const auto jwt =
+        std::make_shared<VerifiedJwt>(VerifiedJwt{.expires_utc_ns = INT64_MAX, .key = key});
+    const auto text_of = [](int number) {
+        return std::string(10'000, 'x') + std::to_string(number);
+    };
+    AcceptedJwts accepted;
+    for (int number = 0; number < 5000; ++number) {
+        accepted.add(text_of(number), jwt, 0);
+    }
+    CHECK(accepted.find(text_of(0), 0) == nullptr);
+    CHECK(accepted.find(text_of(4000), 0) == jwt);
 }
 
 TEST_CASE("issuers: at a shared issuer, a claim must identify the owner") {
