@@ -25,6 +25,8 @@ constexpr std::size_t light_user_divisor = 2;
 // An eighth of a follower's log always counts as free. Light users then go on even if other stores
 // have filled it.
 constexpr std::size_t reported_free_divisor = 8;
+// While the disk's plan is outdated, the log has this capacity. A disk that isn't short has more.
+constexpr std::uint64_t unmeasured_disk_bytes = std::uint64_t{64} << 20U;
 // The last 32nd is for commands that store nothing. If snapshots fail for lack of disk space,
 // deletes can make them fit.
 constexpr std::size_t delete_reserve_divisor = 32;
@@ -71,7 +73,9 @@ void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const Mem
     const std::uint64_t growth_bytes_max = node.disk_plan.log_growth_bytes_max;
     disk_ = {growth_bytes_max - std::min(growth_bytes_max, log_growth_bytes), growth_bytes_max};
     if (node.is_disk_plan_outdated) {
-        disk_ = {0, std::min<std::uint64_t>(growth_bytes_max, log_bytes_max_)};
+        // Only heavy users wait. The others go on, so that no lock expires meanwhile.
+        const std::size_t bytes_max = std::min(growth_bytes_max, unmeasured_disk_bytes);
+        disk_ = {std::min(disk_.free_bytes, bytes_max / reported_free_divisor), bytes_max};
     }
     measure_logs(now_ns);
 }

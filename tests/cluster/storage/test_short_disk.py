@@ -70,12 +70,17 @@ def test_writers_wait_for_a_snapshot_thread_that_gets_no_processor(make_cluster)
     cluster = unstarted(make_cluster)
     node = cluster.nodes[0]
     with small_disk(node, "tmpfs", 310):
-        start(cluster, 4096)
+        start(cluster, 32_768)  # the log's memory must not be what stops the writer
+        expect(node.client().put("lock", "mine", ttl="1h"), 201)
         node.take_snapshot()
         with paused_thread(node.process.pid, "cairn-snap"), contextlib.closing(node.client(60)) as client:
             responses = (client.request("PUT", f"/v1/raw/v/{count % 750}?timeout=2s", value(count % 750, count // 750))
                          for count in range(4000))
             refusal = next(response for response in responses if response.status not in (200, 201))
+            for _ in range(100):
+                expect(client.request("PATCH", "/v1/values/lock", {"ttl": "1h"}), 200)
+            expect(client.put("flag", "on"), 201)
+            expect(client.delete("v/1"), 200)
         assert refusal.status in (503, 504), refusal
         for generation in range(2):
             write(node, range(750), generation)
