@@ -94,7 +94,7 @@ scenario("client locks: an abort leaves the queue, and releases a lock that was 
   stop.abort(new Error("stop"));
   await aborted;
   await untilWaiting(admin, 0);
-  assert.ok((await entries(base)) <= before + 1, "only giving up may write an entry");
+  assert.ok((await entries(base)) <= before + 2, "only giving up may write: its record, and its attempt");
   assert.equal(staying.endpoint, base);
 
   stop = new AbortController();

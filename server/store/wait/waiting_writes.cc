@@ -99,6 +99,8 @@ void WaitingWrites::on_reply(const v1::WaitNote::Reply& reply, std::int64_t now_
         granted_[reply.id()] = reply.key_number();
     } else if (reply.kind() != Reply::TIMED_OUT) {
         fail(found, Failure::overloaded);
+    } else if (write.asked->query.gives_up) {
+        fail(found, Failure::unknown);  // during an upgrade, the leader may have ignored it
     } else if (write.may_be_applied) {
         // Only the state machine can tell. It also refuses a copy that is still on its way.
         write.is_last_attempt = true;

@@ -189,7 +189,7 @@ def test_a_cancelled_task_leaves_the_queue(cluster: harness.Cluster, name: str) 
     leader = cluster.leader()
     first = leader.client().put(name, "test").json["index"]
     asyncio.run(main())
-    assert leader.applied() <= first + 1, "only giving up may write an entry"
+    assert leader.applied() <= first + 2, "only giving up may write: its record, and its attempt"
     check_nothing_is_left(leader, name)
 
 

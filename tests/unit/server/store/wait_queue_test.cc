@@ -210,7 +210,7 @@ TEST_CASE("wait queue: a key keeps its position for ten seconds") {
         rig.enqueue(1, "early", 1, ns_per_s);
         rig.enqueue(2, "late");
         REQUIRE(rig.serve(ns_per_s, Reply::TIMED_OUT) == Ids{1});
-        CHECK(rig.last.holder_index() == 1);
+        CHECK(rig.last.holder_index() == rig.machine.get("lock").value().index);
         rig.serve(is_in_time ? 9 * ns_per_s : 11 * ns_per_s);
         rig.enqueue(3, "early", 2);
         CHECK(rig.serve(0, Reply::RESUMED).size() == (is_in_time ? 1 : 0));
