@@ -59,7 +59,10 @@ void report_later_writes(const std::string& name, const Json& found, Session& se
 
 Json find_last_write(const std::string& name, std::string author, Session& session) {
     if (author.empty()) {
-        author = string_of(call_or_throw(session, GetIdentity())->all, "by");
+        const Json identity = call_or_throw(session, GetIdentity())->all;
+        // During an upgrade, a node may not return `by`. No author would match everybody's writes.
+        author = identity.contains("by") ? string_of(identity, "by")
+                                         : string_of(member_of(identity, "token"), "name");
     }
     Json found;
     Json newest;
