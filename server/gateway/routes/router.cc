@@ -107,7 +107,7 @@ std::optional<Problem> read_conditions(ApiRequest& request) {
     } else if (request.is_write && http.count("If-Match") > 0) {
         return invalid(
             "This request doesn't support If-Match. Send it with a PUT, PATCH or DELETE of one "
-            "value, or put the condition into a transaction.");
+            "value, or put the condition into the body of a transaction.");
     }
     if ((inputs & Input::if_none_match) != 0) {
         request.if_none_match = parse_precondition(http.header("If-None-Match"));
@@ -118,7 +118,7 @@ std::optional<Problem> read_conditions(ApiRequest& request) {
     } else if (request.is_write && http.count("If-None-Match") > 0) {
         return invalid(
             "This request doesn't support If-None-Match. Send it with a PUT of one value, or put "
-            "the condition into a transaction.");
+            "the condition into the body of a transaction.");
     }
     if (const auto key = http.header("Idempotency-Key");
         (inputs & Input::idempotency_key) != 0 && key.data() != nullptr) {
