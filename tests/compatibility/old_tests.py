@@ -47,13 +47,17 @@ def runner_command(folder: Path, setup: str, *arguments: object) -> list[str]:
 
 def commands_for(client: str, options: argparse.Namespace) -> list[list[str]]:
     tests, new = options.old_tree / "tests", options.binary
-    program = new if client == "new" else old_client_with_new_nodes(options.old_tree / "build/server/cairn", new)
+    old = options.old_tree / "build/server/cairn"
+    program = new if client == "new" else old_client_with_new_nodes(old, new)
     only_clients = (f"names = [name for name in run.test_files() if re.fullmatch({CLUSTER_TESTS!r}, name)];"
                     "run.test_files = lambda: names")
     package = (HERE.parents[1] if client == "new" else options.old_tree) / "server/client/javascript"
     work = options.old_tree / "build/tests/browser"
     cluster = runner_command(tests / "cluster", only_clients, "--binary", program, "--filter", options.filter)
-    browser = runner_command(tests / "browser", f"run.CLIENT = {str(package)!r}", "--binary", new, "--work", work,
+    # Each client needs the TypeScript of its own release, which lies beside that release's program.
+    own_client = (f"run.CLIENT = {str(package)!r}; check = run.check_types;"
+                  f"run.check_types = lambda _, *more: check({str(new if client == 'new' else old)!r}, *more)")
+    browser = runner_command(tests / "browser", own_client, "--binary", new, "--work", work,
                              "--filter", options.filter or "client")
     return [[*command, "--slowness", str(options.slowness)] for command in (cluster, browser)]
 

@@ -126,6 +126,7 @@ class Follower:
 
     def _take(self, message):
         message.pop("expire", None)
+        message.pop("lock", None)
         if message["type"] == "gap":
             self.gaps.append(time.monotonic())
         self._record(message)
