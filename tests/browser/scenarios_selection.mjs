@@ -58,8 +58,8 @@ for (const view of ["values", "locks"]) {
     await check("bcd");
     await page.keyboard.press("Shift+ArrowDown");
     await check("de");
+    await page.goto("about:blank"); // a reload could overtake a change of only the address's fragment
     await page.goto(`${cluster.base}/#/${view}`);
-    await page.reload();
     await range("c");
     await check("c");
     await box(page, "e").click();
