@@ -19,7 +19,7 @@ def production(make_cluster, directory, *options, kind=Service):
 
 
 def founding_id(cluster):
-    return eventually(lambda: cluster.leader().client().request("GET", "/v1/cluster").json.get("founding_id"), "it is founded")
+    return eventually(lambda: cluster.leader().status().get("founding_id"), "the cluster is founded")
 
 
 def test_local_harm_never_reaches_the_remote(make_cluster, directory):
