@@ -8,6 +8,7 @@ import importlib
 import os
 import re
 import shutil
+import unittest
 import urllib.parse
 
 import cluster as harness
@@ -104,9 +105,12 @@ def test_http_details(cluster, name):
 
 def follow_locally(cluster, directory, pages, **variables):
     """The directory is like the repository after deploy/up, but the nodes have other ports. Nothing else is adapted."""
-    served = cluster.nodes[0].client().request("GET", "/cairn.js")
-    assert served.status == 200, "the program was built without the dashboard"
-    install_client(directory, served.body.decode())
+    if pages != [manual.README]:  # a machine without Node.js builds no client, and must still pass the README
+        served = cluster.nodes[0].client().request("GET", "/cairn.js")
+        if served.status == 404:
+            raise unittest.SkipTest("the program was built without its dashboard")
+        assert served.status == 200, served
+        install_client(directory, served.body.decode())
     os.makedirs(os.path.join(directory, ".cairn", "bin"))
     os.symlink(harness.binary, os.path.join(directory, ".cairn", "bin", "cairn"))
 
@@ -122,7 +126,7 @@ def follow_locally(cluster, directory, pages, **variables):
 
 
 @harness.quick
-@manual.covers(manual.README, manual.NPM_README)
+@manual.covers(manual.README)
 def test_readme(make_cluster, directory):
     """The reader has a new cluster, and hasn't installed the tools of examples.md."""
     tools = os.path.join(directory, "bin")
@@ -132,7 +136,12 @@ def test_readme(make_cluster, directory):
     cluster = make_cluster()
     follow_locally(cluster, directory, [manual.README], PATH=tools)
     assert cluster.nodes[0].client().get("greeting").json["value"] == "hello again"
-    follow_locally(cluster, os.path.join(directory, "npm"), [manual.NPM_README])
+
+
+@harness.quick
+@manual.covers(manual.NPM_README)
+def test_readme_of_the_npm_package(make_cluster, directory):
+    follow_locally(make_cluster(), directory, [manual.NPM_README])
 
 
 @manual.covers(LOCAL, *REFERENCE)
