@@ -55,6 +55,11 @@ else
   add_project_arguments('-Wno-deprecated-declarations', language: 'cpp')
 endif
 
+# Clang 22 rejects the checks that fmt 10, as in Debian 13, makes of format strings while compiling. Other builds keep them.
+if compiler.get_id() == 'clang' and dependency('fmt', version: ['>=10', '<11'], required: false).found()
+  add_project_arguments('-DFMT_CONSTEVAL=', language: 'cpp')
+endif
+
 # A libstdc++ that was built for an older glibc, as that of conda-forge is, would time its waits by the wall clock.
 if compiler.has_function('pthread_cond_clockwait', prefix: '#include <pthread.h>', dependencies: dependency('threads'))
   add_project_arguments('-D_GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1', language: 'cpp')
