@@ -96,7 +96,7 @@ struct NodeState {
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
     bool has_blocked_write = false;      // see DiskUse
-    bool is_disk_plan_outdated = false;  // writes wait until the disk has been measured again
+    bool is_disk_plan_outdated = false;  // heavy writers wait until the disk is measured again
     // The detail of this node's problem with its disk, if another node is ready; otherwise empty.
     std::string disk_fault;
     DiskPlan disk_plan;

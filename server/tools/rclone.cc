@@ -261,8 +261,8 @@ Expected<> Rclone::check_password(const FileSizes& listed) {
         return Error::unavailable(
             "the remote's files are encrypted with another password; use the password of the "
             "original rclone configuration. A new backup with a new password needs a new "
-            "directory, "
-            "and its own folder of the bucket in the setting `remote` of that configuration");
+            "directory, and its own folder of the bucket in the setting `remote` of that "
+            "configuration");
     }
     if (!std::exchange(is_password_checked_, true) && has_other_password) {
         std::fputs(
