@@ -15,6 +15,7 @@ from cluster_backups import cairn, environment_of, following, new_store, restore
 from old_release import cluster_version_of
 from recordings import VERSIONS, values_of
 from stores import Store, eventually, expect
+from waiters import Queue, Waiter, new_key
 
 
 def old_program():
@@ -114,6 +115,34 @@ def test_the_steps_of_the_manual(make_cluster, directory):
         cluster.wait_ready()
     finish_upgrade(cluster, old)
     assert shop.contents() == {"kept": "yes"}
+
+
+@harness.with_old_release
+def test_no_412_for_a_give_up_that_an_old_leader_ignores(make_cluster):
+    cluster = old_cluster(make_cluster, old_program(), "--election-timeout-ms", "2000")
+    leader, (upgraded, other) = cluster.leader(), cluster.followers()
+    upgraded.terminate()
+    upgraded.program = harness.binary
+    upgraded.start()
+    cluster.wait_ready()
+    assert cluster.leader() is leader
+    queue = Queue(other.client(), "lock")
+    waiter = queue.join(other, "me", key=new_key(), wait="5s")
+    give_up = Waiter(upgraded, "lock", "me", wait="0s", key=waiter.key).response()
+    queue.release()
+    assert (give_up.status, waiter.response().status) in ((412, 412), (504, 201))
+
+
+@harness.with_old_release
+def test_undo_chooses_no_write_of_others_on_an_old_node(make_cluster):
+    """An old node may refuse the undo itself, but an upgraded one could get it after a failover."""
+    cluster = old_cluster(make_cluster, old_program())
+    mine, theirs = cluster.leader().client(), cluster.leader().client()
+    theirs.token, _ = cluster.create_token("write app/")
+    index = expect(mine.put("app/mine", "a"), 201).json["index"]
+    expect(theirs.put("app/theirs", "b"), 201)
+    assert f"undo index {index} " in cairn(cluster, "undo", "--last", status=None).stdout
+    expect(mine.get("app/theirs"), 200)
 
 
 def go_back(copy, old, file):
