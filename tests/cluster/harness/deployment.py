@@ -87,6 +87,8 @@ def check(result):
 
 def unpack_image(directory):
     """Returns the path of the root file system and the configuration of the image."""
+    if greedy.has_sanitizer():
+        raise unittest.SkipTest("a build with a sanitizer uses the compiler's shared libraries, which may be in no package")
     scripts = Scripts(os.path.join(directory, "tree"))
     shutil.copy(os.path.join(DEPLOY, "..", "LICENSE"), scripts.directory)
     archive, again = (os.path.join(directory, name) for name in ("image.tar", "again.tar"))
