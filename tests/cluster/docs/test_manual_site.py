@@ -186,6 +186,21 @@ def test_the_search_finds_each_word_after_each_of_its_letters(directory: str) ->
         assert expected in report["first"].get(text, "").lower(), report["first"]
 
 
+def test_the_search_finds_each_of_many_numbers(directory: str) -> None:
+    """Lunr's index can mix up words with digits, depending on all other words."""
+    needs_mkdocs()
+    needs("node")
+    site = Path(directory, "site")
+    build(checkout(directory, SAMPLE), site, 0)
+    for seed in (34, 40):
+        numbers = [str(seed * pow(48271, count, 2**31 - 1) % (2**31 - 1) % 100_000) for count in range(1, 401)]
+        sections = [{"location": "", "title": "", "page": "", "text": number} for number in numbers]
+        (site / "assets/sections.js").write_text(f"window.manual_sections = {json.dumps(sections)};")
+        report = json.loads(subprocess.run(["node", "-e", TYPE_EACH_WORD], cwd=site / "assets", stdout=subprocess.PIPE,
+                                           check=True).stdout)
+        assert (report["words"], report["missed"]) == (len(set(numbers)), [])
+
+
 def test_a_node_understands_the_example_of_each_route(make_cluster, directory: str) -> None:
     needs("curl")
     node = make_cluster(1).nodes[0]

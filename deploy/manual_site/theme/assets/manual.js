@@ -32,7 +32,9 @@ const stems = new Map();
 /** @param {string} word */
 function stemOf(word) {
   // Porter's stemmer makes "ad" of these two.
-  return /^add(ing|ed)$/.test(word) ? "add" : String(loaded.lunr.stemmer(new loaded.lunr.Token(word)));
+  const stem = /^add(ing|ed)$/.test(word) ? "add" : String(loaded.lunr.stemmer(new loaded.lunr.Token(word)));
+  // Lunr confuses digits with the numbers of its own nodes, and then loses words or throws. Full-width digits are safe.
+  return stem.replace(/\d/g, (digit) => String.fromCharCode(0xff10 + Number(digit)));
 }
 
 /** @param {string} word */
