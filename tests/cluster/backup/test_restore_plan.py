@@ -138,7 +138,8 @@ def test_a_quick_check_fetches_what_the_restore_does(make_cluster, directory):
         bucket.restore(*restore)
         needed = set(bucket.logged("fetched"))
         output = bucket.run("verify", "offsite:", *verify).stdout
-        assert set(bucket.logged("fetched")) == needed < set(files_in(bucket.local))
+        assert set(bucket.logged("fetched")) == needed, (verify, set(bucket.logged("fetched")) ^ needed)
+        assert needed < set(files_in(bucket.local)), (verify, needed)
         assert "store red: current" in output and "the whole cluster has files" in output and "were not checked" in output
     assert "doesn't reach that far" in bucket.run("verify", "offsite:", "--to", "1h", status=2).stdout
     # Without its fraction, a time could look like the last one that the backup has.

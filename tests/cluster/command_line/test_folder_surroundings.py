@@ -17,6 +17,8 @@ from program import needs, preloading
 def cairn(cluster: harness.Cluster, *words: object, traced: str = "", **variables: str) -> subprocess.CompletedProcess:
     """`traced` has options for strace, which writes to stderr."""
     environment = harness.clean_environment(CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}", **variables)
+    if traced:
+        environment["LSAN_OPTIONS"] = "detect_leaks=0"  # LeakSanitizer fails under strace
     command = [*(("strace", *traced.split()) if traced else ()), harness.binary, *map(str, words)]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False,
                           timeout=30 * harness.slowness)
