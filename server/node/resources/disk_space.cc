@@ -22,7 +22,7 @@ std::optional<DiskUse> measure_disk(const raft::DataDirectory& directory,
     if (!free_bytes || !names) {
         return std::nullopt;
     }
-    DiskUse use{.available_bytes = *free_bytes};
+    DiskUse use;
     for (const std::string& name : *names) {
         const auto file =
             files.open(directory.wal_directory() + "/" + name, raft::FileSystem::OpenMode::read);
@@ -32,6 +32,12 @@ std::optional<DiskUse> measure_disk(const raft::DataDirectory& directory,
         }
         use.log_bytes += *bytes;
     }
+    // A segment that was added or deleted meanwhile must not count both as log and as free space.
+    const std::optional<std::uint64_t> later_bytes = files.free_bytes(directory.wal_directory());
+    if (!later_bytes) {
+        return std::nullopt;
+    }
+    use.available_bytes = std::min(*free_bytes, *later_bytes);
     use.replaceable_bytes = use.log_bytes;
     for (const std::shared_ptr<raft::SnapshotStore>& store : stores) {
         use.available_bytes += store->other_bytes();
