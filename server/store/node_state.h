@@ -95,8 +95,10 @@ struct NodeState {
     // The disks, see server/node/members/member_disks.h.
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
-    bool has_blocked_write = false;      // see DiskUse
-    bool is_disk_plan_outdated = false;  // heavy writers wait until the disk is measured again
+    bool has_blocked_write = false;  // see DiskUse
+    // What all stores have changed beyond the disk's plan, while the next measurement is late.
+    // Unless it is 0, heavy writers wait.
+    std::uint64_t unplanned_bytes = 0;
     // The detail of this node's problem with its disk, if another node is ready; otherwise empty.
     std::string disk_fault;
     DiskPlan disk_plan;

@@ -37,14 +37,15 @@ void DiskMonitor::tick(std::int64_t now_ns) {
     rewrites_ = is_damaged ? rewrites_ : 0;
     warn_of_loss();
     // Fast writers could fill a small disk within one interval.
-    const bool has_grown =
-        node_.state.used.changed_bytes >
+    const std::uint64_t changed_bytes = node_.state.used.changed_bytes;
+    const std::uint64_t planned_bytes =
         checked_change_bytes_ + std::max<std::uint64_t>(free_bytes_ / 8, 8U << 20);
+    const bool has_grown = changed_bytes > planned_bytes;
     // The checks share the snapshots' thread, which has a low priority. If writers outran them,
     // the log would take the space for the next snapshot.
-    node_.state.is_disk_plan_outdated = has_grown && is_busy();
+    node_.state.unplanned_bytes = has_grown && is_busy() ? changed_bytes - planned_bytes : 0;
     if (options_.directory != nullptr && (now_ns >= next_check_ns_ || has_grown) && !is_busy()) {
-        checked_change_bytes_ = node_.state.used.changed_bytes;
+        checked_change_bytes_ = changed_bytes;
         next_check_ns_ = now_ns + options_.check_interval_ns;
         begin_check();
     }

@@ -25,7 +25,8 @@ constexpr std::size_t light_user_divisor = 2;
 // An eighth of a follower's log always counts as free. Light users then go on even if other stores
 // have filled it.
 constexpr std::size_t reported_free_divisor = 8;
-// While the disk's plan is outdated, the log has this capacity. A disk that isn't short has more.
+// While the disk's plan is outdated, the logs and histories of all stores together have this
+// capacity. A disk that isn't short has more.
 constexpr std::uint64_t unmeasured_disk_bytes = std::uint64_t{64} << 20U;
 // The last 32nd is for commands that store nothing. If snapshots fail for lack of disk space,
 // deletes can make them fit.
@@ -72,10 +73,18 @@ void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const Mem
     does_large_wait_ = false;
     const std::uint64_t growth_bytes_max = node.disk_plan.log_growth_bytes_max;
     disk_ = {growth_bytes_max - std::min(growth_bytes_max, log_growth_bytes), growth_bytes_max};
-    if (node.is_disk_plan_outdated) {
-        // Only heavy users wait. The others go on, so that no lock expires meanwhile.
+    if (node.unplanned_bytes > 0) {
+        // Heavy users wait first. Renewals get a reserve in each period, so that no lock expires.
         const std::size_t bytes_max = std::min(growth_bytes_max, unmeasured_disk_bytes);
-        disk_ = {std::min(disk_.free_bytes, bytes_max / reported_free_divisor), bytes_max};
+        const std::size_t used_bytes = 2 * node.unplanned_bytes;  // in a log and in a history
+        const std::size_t left_bytes =
+            std::clamp(bytes_max - std::min(bytes_max, used_bytes),
+                       bytes_max / delete_reserve_divisor, bytes_max / reported_free_divisor);
+        disk_ = {std::min(disk_.free_bytes, left_bytes), bytes_max};
+        if (now_ns - period_began_ns_ >= period_ns) {
+            period_began_ns_ = now_ns;
+            std::erase_if(taken_bytes_, [](const auto& each) { return !each.first.second; });
+        }
     }
     measure_logs(now_ns);
 }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <utility>
 
+#include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"
 #include "fsm/serialize.h"
 #include "server/base/duration.h"
@@ -48,6 +49,15 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
         }
     }
     return Failure::unknown;
+}
+
+// A transaction of etcd stays behind the puts, even if it has none itself. The Lock service sends
+// one to be sure that an earlier put has ended; see Contender::resolve_doubt().
+bool waits_with_puts(std::string_view command) {
+    v1::Command parsed;
+    return fsm::needs_room(command) ||
+           !parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) ||
+           parsed.etcd().has_txn();
 }
 
 }  // namespace
@@ -195,7 +205,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
             takes_turn(write, admission_.cost_of(write.writer.owner, write.bytes()))) {
             return false;
         }
-        const Line line{write.writer, write.origin};
+        const Line line{write.writer, write.origin, waits_with_puts(write.bytes())};
         waiting_.push(line, std::move(write));
         return true;
     });
@@ -209,7 +219,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
         }
         const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.bytes());
         if (cost.writer.is_large && !line.writer.is_large) {
-            waiting_.push({cost.writer, line.origin}, std::move(write));
+            waiting_.push({cost.writer, line.origin, line.needs_room}, std::move(write));
             return true;
         }
         if (!takes_turn(write, cost)) {

@@ -1,10 +1,12 @@
 """The past gives way on a short disk, deleting frees space and memory, and a full disk can be saved."""
+import concurrent.futures
 import contextlib
 import http.client
 import json
 import os
 import pathlib
 import resource
+import shutil
 import subprocess
 
 import cluster as harness
@@ -84,6 +86,76 @@ def test_writers_wait_for_a_snapshot_thread_that_gets_no_processor(make_cluster)
         assert refusal.status in (503, 504), refusal
         for generation in range(2):
             write(node, range(750), generation)
+        assert "No space left" not in node.log_tail(4000)
+
+
+def write_until_refused(node, path, value_bytes, timeout):
+    """Returns the refusal. `path` ends in a query."""
+    with contextlib.closing(node.client(60)) as client:
+        responses = (client.request("PUT", f"{path}&timeout={timeout}", b"%d" % count + b"." * value_bytes)
+                     for count in range(10_000))
+        return next(response for response in responses if response.status not in (200, 201))
+
+
+def queued_writes(node):
+    return metrics.of(node)["cairn_queue_depth"].value(queue="writes_queued")
+
+
+def test_a_renewal_passes_its_users_writes_that_wait_for_the_snapshot_thread(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 310):
+        start(cluster, 32_768)
+        expect(node.client().put("lock", "mine", ttl="1h"), 201)
+        with paused_thread(node.process.pid, "cairn-snap"), contextlib.closing(node.client(60)) as client:
+            # Unlike larger values, these count as small writes, as the renewal does.
+            assert write_until_refused(node, "/v1/raw/v?store=default", 50_000, "2s").status in (503, 504)
+            finish = harness.in_background(
+                lambda: expect(node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
+            eventually(lambda: queued_writes(node), "the put waits")
+            expect(client.request("PATCH", "/v1/values/lock", {"ttl": "1h"}), 200)
+            assert queued_writes(node), "the put no longer waits"
+        finish()
+
+
+def test_an_etcd_transaction_passes_no_put_that_waits_for_the_snapshot_thread(make_cluster):
+    """The Lock service relies on this order after a put with an unknown outcome."""
+    greedy.skip_with_sanitizer()
+    cluster = make_cluster(1, start=False, etcd=True)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 310):
+        start(cluster, 32_768)
+        cluster.wait_for_etcd()
+        with paused_thread(node.process.pid, "cairn-snap"):
+            assert write_until_refused(node, "/v1/raw/v?store=default", 50_000, "2s").status in (503, 504)
+            put = harness.in_background(
+                lambda: expect(node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
+            eventually(lambda: queued_writes(node), "the put waits")
+            body = json.dumps({"success": [{"request_delete_range": {"key": "YQ=="}}]}).encode()
+            etcd = http.client.HTTPConnection(node.host, node.etcd_port, 60)
+            etcd.request("POST", "/v3/kv/txn", body)
+            eventually(lambda: queued_writes(node) == 2, "the transaction waits behind the put")
+        put()
+        with contextlib.closing(etcd):
+            assert etcd.getresponse().status == 200
+
+
+def test_writers_of_many_stores_wait_for_the_snapshot_thread(make_cluster):
+    cluster = unstarted(make_cluster)
+    node, names = cluster.nodes[0], [f"store-{number}" for number in range(40)]
+    with small_disk(node, "tmpfs", 310):
+        start(cluster, 32_768)
+        for name in names:
+            expect(node.client().request("POST", "/v1/stores", {"name": name}), 201)
+            expect(node.client().request("PUT", f"/v1/values/lock?store={name}", {"value": "mine", "ttl": "1h"}), 201)
+        with paused_thread(node.process.pid, "cairn-snap"), concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+            refusals = pool.map(lambda name: write_until_refused(node, f"/v1/raw/v?store={name}", 100_000, "2s"), names)
+            assert {refusal.status for refusal in refusals} <= {503, 504}
+            assert shutil.disk_usage(node.data_dir).free > 150 * greedy.MIB, shutil.disk_usage(node.data_dir)
+            with contextlib.closing(node.client(60)) as client:
+                for name in names + names[:1] * 15_000:  # more than one period's reserve
+                    expect(client.request("PATCH", f"/v1/values/lock?store={name}", {"ttl": "1h"}), 200)
+        write(node, range(100), 0)
         assert "No space left" not in node.log_tail(4000)
 
 
