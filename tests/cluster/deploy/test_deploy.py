@@ -18,7 +18,7 @@ def test_up_and_down(directory, name):
         text = scripts.run("up", "--nodes", 2, *ports)
         assert "Started 2 nodes" in text
         is_missing = b"without the dashboard" in Client(http).request("GET", "/").body
-        assert ("without its dashboard" if is_missing else f"Dashboard: http://127.0.0.1:{http}/") in text, text
+        assert ("No dashboard" if is_missing else f"Dashboard: http://127.0.0.1:{http}/") in text, text
         assert Client(http).put(name, "kept").status == 201
         assert Client(http).request("GET", "/v1/cluster").json["started_by"] == "deploy/up"
         # What can't be is refused, and changes nothing.

@@ -17,7 +17,6 @@ import websocket
 import cluster as harness
 from certificates import Certificate
 from client import wait_until
-from greedy import has_sanitizer
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 IO_URING_SETUP, IO_URING_ENTER = 425, 426  # on all architectures
@@ -93,7 +92,8 @@ def test_a_broadcast_arrives_if_the_ring_refuses_the_sends(make_cluster):
 
 def test_a_broadcast_arrives_if_a_filter_kills_for_the_ring(make_cluster):
     # ThreadSanitizer adds a thread to the child that tries the ring, so that child would outlive its own thread.
-    kill_thread = KILL_PROCESS if has_sanitizer() else KILL_THREAD
+    with open(harness.binary, "rb") as file:
+        kill_thread = KILL_PROCESS if b"__tsan_init\0" in file.read(1 << 20) else KILL_THREAD
     for call, action in (IO_URING_SETUP, KILL_PROCESS), (IO_URING_ENTER, kill_thread), (IO_URING_SETUP, TRAP):
         assert not has_ring(broadcast(make_cluster, call, action))
 
