@@ -45,7 +45,8 @@ class Admission {
  public:
     // Users get a new part of a nearly full log this often, until only a fifth of it is left. The
     // last fifth is for users who have taken less than the free capacity, or less than half as much
-    // as the heaviest user.
+    // as the heaviest user. While the disk's plan is outdated, commands that store nothing get a
+    // new part in each period, even of the last fifth.
     static constexpr std::int64_t period_ns = 1'000'000'000;
     // A nearly full log is reported this often.
     static constexpr std::int64_t report_ns = 50'000'000;

@@ -219,7 +219,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
         }
         const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.bytes());
         if (cost.writer.is_large && !line.writer.is_large) {
-            waiting_.push({cost.writer, line.origin, line.needs_room}, std::move(write));
+            waiting_.push({cost.writer, line.origin, line.is_of_puts}, std::move(write));
             return true;
         }
         if (!takes_turn(write, cost)) {

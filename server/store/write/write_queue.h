@@ -137,7 +137,7 @@ class WriteQueue {
     struct Line {
         Writer writer;
         raft::NodeId origin = 0;
-        bool needs_room = true;  // renewals and deletes pass the writes that wait for a full log
+        bool is_of_puts = true;  // renewals and deletes pass the writes that wait for a full log
         friend auto operator<=>(const Line&, const Line&) = default;
     };
 

@@ -10,6 +10,7 @@ import shutil
 import subprocess
 
 import cluster as harness
+import etcd
 import greedy
 import metrics
 from disks import small_disk
@@ -31,9 +32,9 @@ def write(node, numbers, generation):
             assert response.status in (200, 201), (number, generation, response)
 
 
-def unstarted(make_cluster, size=1):
+def unstarted(make_cluster, size=1, **options):
     greedy.skip_with_sanitizer()
-    return make_cluster(size, ["--election-timeout-ms", str(int(1000 * harness.slowness))], start=False)
+    return make_cluster(size, ["--election-timeout-ms", str(int(1000 * harness.slowness))], start=False, **options)
 
 
 def start(cluster, memory_mib):
@@ -118,10 +119,33 @@ def test_a_renewal_passes_its_users_writes_that_wait_for_the_snapshot_thread(mak
         finish()
 
 
+def test_renewals_through_a_follower_pass_writes_that_wait_for_the_leaders_snapshot_thread(make_cluster):
+    cluster = unstarted(make_cluster, 3, etcd=True)
+    leader, follower, _ = cluster.nodes
+    with small_disk(leader, "tmpfs", 310):
+        start(cluster, 32_768)
+        cluster.wait_for_etcd()
+        eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200,
+                   "it leads")
+        expect(follower.client().put("lock", "mine", ttl="1h"), 201)
+        with etcd.client(follower) as client:
+            lease = client.grant(3600)
+        with paused_thread(leader.process.pid, "cairn-snap"):
+            assert write_until_refused(follower, "/v1/raw/v?store=default", 50_000, "2s").status in (503, 504)
+            finish = harness.in_background(
+                lambda: expect(follower.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
+            eventually(lambda: queued_writes(leader), "the put waits")
+            for node in (follower, leader):
+                expect(node.client().request("PATCH", "/v1/values/lock", {"ttl": "1h"}), 200)
+                with etcd.client(node) as client:
+                    assert client.keep_alive(lease)["TTL"] == 3600
+            assert queued_writes(leader), "the put no longer waits"
+        finish()
+
+
 def test_an_etcd_transaction_passes_no_put_that_waits_for_the_snapshot_thread(make_cluster):
     """The Lock service relies on this order after a put with an unknown outcome."""
-    greedy.skip_with_sanitizer()
-    cluster = make_cluster(1, start=False, etcd=True)
+    cluster = unstarted(make_cluster, etcd=True)
     node = cluster.nodes[0]
     with small_disk(node, "tmpfs", 310):
         start(cluster, 32_768)
@@ -132,12 +156,12 @@ def test_an_etcd_transaction_passes_no_put_that_waits_for_the_snapshot_thread(ma
                 lambda: expect(node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
             eventually(lambda: queued_writes(node), "the put waits")
             body = json.dumps({"success": [{"request_delete_range": {"key": "YQ=="}}]}).encode()
-            etcd = http.client.HTTPConnection(node.host, node.etcd_port, 60)
-            etcd.request("POST", "/v3/kv/txn", body)
+            connection = http.client.HTTPConnection(node.host, node.etcd_port, 60)
+            connection.request("POST", "/v3/kv/txn", body)
             eventually(lambda: queued_writes(node) == 2, "the transaction waits behind the put")
         put()
-        with contextlib.closing(etcd):
-            assert etcd.getresponse().status == 200
+        with contextlib.closing(connection):
+            assert connection.getresponse().status == 200
 
 
 def test_writers_of_many_stores_wait_for_the_snapshot_thread(make_cluster):
