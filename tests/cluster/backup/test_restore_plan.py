@@ -134,13 +134,16 @@ def test_a_quick_check_fetches_what_the_restore_does(make_cluster, directory):
         cairn(bucket.cluster, "store", "restore", "red", bucket.local, "--replace")
     cairn(bucket.cluster, "backup", "--all-stores", bucket.local)
     bucket.upload()
-    for verify, restore in ((("--quick",), ()), (("--to", then), ("--to", then))):
+    for verify, restore in ((("--quick",), ()), (("--to", then), ("--to", then, "--drop-tokens"))):
         bucket.restore(*restore)
         needed = set(bucket.logged("fetched"))
         output = bucket.run("verify", "offsite:", *verify).stdout
         assert set(bucket.logged("fetched")) == needed, (verify, set(bucket.logged("fetched")) ^ needed)
         assert needed < set(files_in(bucket.local)), (verify, needed)
         assert "store red: current" in output and "the whole cluster has files" in output and "were not checked" in output
+    # Without --drop-tokens, the restore also reads the end of `default`, which may have got its first token later.
+    bucket.restore("--to", then)
+    assert set(bucket.logged("fetched")) == needed | set(bucket.names("stores/default/*/*"))
     assert "doesn't reach that far" in bucket.run("verify", "offsite:", "--to", "1h", status=2).stdout
     # Without its fraction, a time could look like the last one that the backup has.
     assert ":05.250 " in bucket.run("verify", "offsite:", "--to", "2020-01-02T03:04:05.250Z", status=2).stdout
