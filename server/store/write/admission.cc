@@ -74,17 +74,13 @@ void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const Mem
     const std::uint64_t growth_bytes_max = node.disk_plan.log_growth_bytes_max;
     disk_ = {growth_bytes_max - std::min(growth_bytes_max, log_growth_bytes), growth_bytes_max};
     if (node.unplanned_bytes > 0) {
-        // Heavy users wait first. Renewals get a reserve in each period, so that no lock expires.
+        // Heavy users wait first, and the last part is for commands that store nothing.
         const std::size_t bytes_max = std::min(growth_bytes_max, unmeasured_disk_bytes);
         const std::size_t used_bytes = 2 * node.unplanned_bytes;  // in a log and in a history
         const std::size_t left_bytes =
             std::clamp(bytes_max - std::min(bytes_max, used_bytes),
                        bytes_max / delete_reserve_divisor, bytes_max / reported_free_divisor);
-        disk_ = {std::min(disk_.free_bytes, left_bytes), bytes_max};
-        if (now_ns - period_began_ns_ >= period_ns) {
-            period_began_ns_ = now_ns;
-            std::erase_if(taken_bytes_, [](const auto& each) { return !each.first.second; });
-        }
+        disk_ = {std::min(disk_.free_bytes, left_bytes), bytes_max, true};
     }
     measure_logs(now_ns);
 }
@@ -170,9 +166,14 @@ void Admission::measure_logs(std::int64_t now_ns) {
         log_ = quorum;
     }
     has_plenty_ = log_.free_bytes > log_.bytes_max / light_reserve_divisor;
-    if (!log_.is_nearly_full() || (has_plenty_ && now_ns - period_began_ns_ >= period_ns)) {
+    const bool has_period_ended = now_ns - period_began_ns_ >= period_ns;
+    if (!log_.is_nearly_full() || (has_plenty_ && has_period_ended)) {
         period_began_ns_ = now_ns;
         taken_bytes_.clear();
+    } else if (log_.is_unmeasured && has_period_ended) {
+        // Renewals get a new part, so that no lock expires during a long wait.
+        period_began_ns_ = now_ns;
+        std::erase_if(taken_bytes_, [](const auto& each) { return !each.first.second; });
     }
     if (!log_.is_nearly_full()) {
         paced_bytes_.clear();
@@ -189,6 +190,7 @@ void Admission::report_to_leader(const Capacity& own, std::int64_t now_ns) {
     v1::PeerNote note;
     note.mutable_log_room()->set_free_bytes(own.free_bytes);
     note.mutable_log_room()->set_bytes_max(own.bytes_max);
+    note.mutable_log_room()->set_is_unmeasured(own.is_unmeasured);
     // A report that is lost is sent again, or the last one expires.
     transport_.send_application(core_.leader_id(), note.SerializeAsString());
     sent_ = {own, now_ns};
@@ -197,7 +199,7 @@ void Admission::report_to_leader(const Capacity& own, std::int64_t now_ns) {
 void Admission::on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns) {
     const Capacity capacity{
         std::max(report.free_bytes(), report.bytes_max() / reported_free_divisor),
-        report.bytes_max()};
+        report.bytes_max(), report.is_unmeasured()};
     commit_indexes_ = {commit_indexes_[1], core_.commit_index()};
     if (capacity.is_nearly_full()) {
         reports_[from] = {capacity, now_ns};

@@ -45,8 +45,8 @@ class Admission {
  public:
     // Users get a new part of a nearly full log this often, until only a fifth of it is left. The
     // last fifth is for users who have taken less than the free capacity, or less than half as much
-    // as the heaviest user. While the disk's plan is outdated, commands that store nothing get a
-    // new part in each period, even of the last fifth.
+    // as the heaviest user. While the limit is that of an unmeasured disk, this node's or the
+    // quorum's, commands that store nothing get a new part in each period, even of the last fifth.
     static constexpr std::int64_t period_ns = 1'000'000'000;
     // A nearly full log is reported this often.
     static constexpr std::int64_t report_ns = 50'000'000;
@@ -101,6 +101,8 @@ class Admission {
     // Returns how often a write was counted so, or had to wait until a snapshot frees the log.
     std::uint64_t blocked_writes() const { return blocked_writes_; }
 
+    // Whether writers are paced in this turn. Only then can a put wait while a renewal may go on.
+    bool is_log_nearly_full() const { return log_.is_nearly_full(); }
     // Whether a follower must drop entries now. True only if a snapshot can free the memory.
     bool is_log_full() const;
     // Returns false while the log is full and a snapshot in progress keeps too many old values.
@@ -116,6 +118,7 @@ class Admission {
 
         std::size_t free_bytes = SIZE_MAX;
         std::size_t bytes_max = SIZE_MAX;
+        bool is_unmeasured = false;  // see NodeState::unplanned_bytes
         bool is_nearly_full() const { return free_bytes < bytes_max / nearly_full_divisor; }
     };
     struct CapacityReport {

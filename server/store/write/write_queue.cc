@@ -205,7 +205,8 @@ void WriteQueue::choose_proposals(bool disk_full) {
             takes_turn(write, admission_.cost_of(write.writer.owner, write.bytes()))) {
             return false;
         }
-        const Line line{write.writer, write.origin, waits_with_puts(write.bytes())};
+        const Line line{write.writer, write.origin,
+                        admission_.is_log_nearly_full() && !waits_with_puts(write.bytes())};
         waiting_.push(line, std::move(write));
         return true;
     });
@@ -219,7 +220,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
         }
         const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.bytes());
         if (cost.writer.is_large && !line.writer.is_large) {
-            waiting_.push({cost.writer, line.origin, line.is_of_puts}, std::move(write));
+            waiting_.push({cost.writer, line.origin, line.passes_puts}, std::move(write));
             return true;
         }
         if (!takes_turn(write, cost)) {

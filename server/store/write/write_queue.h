@@ -137,7 +137,9 @@ class WriteQueue {
     struct Line {
         Writer writer;
         raft::NodeId origin = 0;
-        bool is_of_puts = true;  // renewals and deletes pass the writes that wait for a full log
+        // For the renewals and deletes that arrive while the log is nearly full. At other times
+        // they share the line of the puts, which keeps their order.
+        bool passes_puts = false;
         friend auto operator<=>(const Line&, const Line&) = default;
     };
 

@@ -90,8 +90,9 @@ def test_writers_wait_for_a_snapshot_thread_that_gets_no_processor(make_cluster)
         assert "No space left" not in node.log_tail(4000)
 
 
-def write_until_refused(node, path, value_bytes, timeout):
+def write_until_refused(node, path, value_bytes):
     """Returns the refusal. `path` ends in a query."""
+    timeout = f"{int(2000 * harness.slowness)}ms"
     with contextlib.closing(node.client(60)) as client:
         responses = (client.request("PUT", f"{path}&timeout={timeout}", b"%d" % count + b"." * value_bytes)
                      for count in range(10_000))
@@ -110,7 +111,7 @@ def test_a_renewal_passes_its_users_writes_that_wait_for_the_snapshot_thread(mak
         expect(node.client().put("lock", "mine", ttl="1h"), 201)
         with paused_thread(node.process.pid, "cairn-snap"), contextlib.closing(node.client(60)) as client:
             # Unlike larger values, these count as small writes, as the renewal does.
-            assert write_until_refused(node, "/v1/raw/v?store=default", 50_000, "2s").status in (503, 504)
+            assert write_until_refused(node, "/v1/raw/v?store=default", 50_000).status in (503, 504)
             finish = harness.in_background(
                 lambda: expect(node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
             eventually(lambda: queued_writes(node), "the put waits")
@@ -131,7 +132,7 @@ def test_renewals_through_a_follower_pass_writes_that_wait_for_the_leaders_snaps
         with etcd.client(follower) as client:
             lease = client.grant(3600)
         with paused_thread(leader.process.pid, "cairn-snap"):
-            assert write_until_refused(follower, "/v1/raw/v?store=default", 50_000, "2s").status in (503, 504)
+            assert write_until_refused(follower, "/v1/raw/v?store=default", 50_000).status in (503, 504)
             finish = harness.in_background(
                 lambda: expect(follower.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
             eventually(lambda: queued_writes(leader), "the put waits")
@@ -143,6 +144,28 @@ def test_renewals_through_a_follower_pass_writes_that_wait_for_the_leaders_snaps
         finish()
 
 
+def test_renewals_outlast_a_stalled_snapshot_thread_of_a_follower(make_cluster):
+    cluster = unstarted(make_cluster, 2)
+    leader, follower = cluster.nodes
+    lock = "lock-" + "x" * 500  # with a long name, fewer renewals use up a period's part
+
+    def renew():
+        with contextlib.closing(leader.client(60)) as client:
+            for _ in range(1200):
+                expect(client.request("PATCH", f"/v1/values/{lock}?timeout=30s", {"ttl": "1h"}), 200)
+
+    with small_disk(follower, "tmpfs", 800):
+        start(cluster, 32_768)
+        eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200,
+                   "it leads")
+        expect(leader.client().put(lock, "mine", ttl="1h"), 201)
+        with paused_thread(follower.process.pid, "cairn-snap"):
+            assert write_until_refused(leader, "/v1/raw/v?store=default", 50_000).status in (503, 504)
+            for finish in [harness.in_background(renew) for _ in range(4)]:
+                finish(120)
+            expect(leader.client(60).delete("v"), 200)
+
+
 def test_an_etcd_transaction_passes_no_put_that_waits_for_the_snapshot_thread(make_cluster):
     """The Lock service relies on this order after a put with an unknown outcome."""
     cluster = unstarted(make_cluster, etcd=True)
@@ -151,7 +174,7 @@ def test_an_etcd_transaction_passes_no_put_that_waits_for_the_snapshot_thread(ma
         start(cluster, 32_768)
         cluster.wait_for_etcd()
         with paused_thread(node.process.pid, "cairn-snap"):
-            assert write_until_refused(node, "/v1/raw/v?store=default", 50_000, "2s").status in (503, 504)
+            assert write_until_refused(node, "/v1/raw/v?store=default", 50_000).status in (503, 504)
             put = harness.in_background(
                 lambda: expect(node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
             eventually(lambda: queued_writes(node), "the put waits")
@@ -173,7 +196,7 @@ def test_writers_of_many_stores_wait_for_the_snapshot_thread(make_cluster):
             expect(node.client().request("POST", "/v1/stores", {"name": name}), 201)
             expect(node.client().request("PUT", f"/v1/values/lock?store={name}", {"value": "mine", "ttl": "1h"}), 201)
         with paused_thread(node.process.pid, "cairn-snap"), concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
-            refusals = pool.map(lambda name: write_until_refused(node, f"/v1/raw/v?store={name}", 100_000, "2s"), names)
+            refusals = pool.map(lambda name: write_until_refused(node, f"/v1/raw/v?store={name}", 100_000), names)
             assert {refusal.status for refusal in refusals} <= {503, 504}
             assert shutil.disk_usage(node.data_dir).free > 150 * greedy.MIB, shutil.disk_usage(node.data_dir)
             with contextlib.closing(node.client(60)) as client:

@@ -1,4 +1,5 @@
 """GET /v1/stream: many subscriptions and commands on one WebSocket; subprotocols; what its clients may not do."""
+import contextlib
 import json
 import struct
 
@@ -6,6 +7,7 @@ import websocket
 
 import cluster as harness
 from client import Client, wait_until
+from stores import expect
 from stream_socket import Socket, text
 
 
@@ -162,6 +164,24 @@ def test_commands_of_a_client_that_leaves_without_its_replies(cluster, name):
     client = node.client()
     wait_until(lambda: len(client.request("GET", f"/v1/values?prefix={name}/&limit=1000").json["values"]) == 500,
                10 * harness.slowness, "all are applied")
+
+
+def test_small_deletes_pass_no_puts_while_large_writes_wait(cluster, name):
+    node = cluster.leader()
+    expect(node.client().put(f"{name}/big", "." * 1_000_000), 201)
+    # Few bytes ask for large results, so they all arrive at once, and have to wait for their turn.
+    large = [[{"put": {"name": f"{name}/a", "value": ""}}, {"get": {"name": f"{name}/big"}}]] * 8
+    small = [[{"put": {"name": f"{name}/a", "value": ""}}], [{"put": {"name": f"{name}/b", "value": ""}}],
+             [{"delete": {"name": f"{name}/b"}}]] * 10
+    with contextlib.closing(Socket(node)) as one:
+        one.socket.sock.sendall(b"".join(
+            websocket.ABNF.create_frame(json.dumps({"id": number, "operations": operations}),
+                                        websocket.ABNF.OPCODE_TEXT).format()
+            for number, operations in enumerate(large + small)))
+        answers = one.hear_until(range(len(large + small)))
+    indexes = [answers[len(large) + number]["output"]["index"] for number in range(len(small))]
+    assert indexes == sorted(indexes), indexes
+    expect(node.client().get(f"{name}/b"), 404)
 
 
 def test_the_close_frame_for_a_long_message_names_the_limit(cluster):
