@@ -28,6 +28,9 @@ constexpr std::size_t reported_free_divisor = 8;
 // While the disk's plan is outdated, the logs and histories of all stores together have this
 // capacity. A disk that isn't short has more.
 constexpr std::uint64_t unmeasured_disk_bytes = std::uint64_t{64} << 20U;
+// Before this version, the leader may be one that holds renewals back together with the puts. A
+// follower then reports only what it has measured.
+constexpr fsm::Version unmeasured_reports_version = 26;
 // The last 32nd is for commands that store nothing. If snapshots fail for lack of disk space,
 // deletes can make them fit.
 constexpr std::size_t delete_reserve_divisor = 32;
@@ -73,14 +76,16 @@ void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const Mem
     does_large_wait_ = false;
     const std::uint64_t growth_bytes_max = node.disk_plan.log_growth_bytes_max;
     disk_ = {growth_bytes_max - std::min(growth_bytes_max, log_growth_bytes), growth_bytes_max};
-    if (node.unplanned_bytes > 0) {
+    if (node.unplanned_bytes > 0 &&
+        (core_.is_leader() || state_.summary().version() >= unmeasured_reports_version)) {
         // Heavy users wait first, and the last part is for commands that store nothing.
         const std::size_t bytes_max = std::min(growth_bytes_max, unmeasured_disk_bytes);
         const std::size_t used_bytes = 2 * node.unplanned_bytes;  // in a log and in a history
         const std::size_t left_bytes =
             std::clamp(bytes_max - std::min(bytes_max, used_bytes),
                        bytes_max / delete_reserve_divisor, bytes_max / reported_free_divisor);
-        disk_ = {std::min(disk_.free_bytes, left_bytes), bytes_max, true};
+        // A disk that is known to have no space left stops renewals, too.
+        disk_ = {std::min(disk_.free_bytes, left_bytes), bytes_max, disk_.free_bytes > 0};
     }
     measure_logs(now_ns);
 }

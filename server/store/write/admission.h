@@ -101,7 +101,7 @@ class Admission {
     // Returns how often a write was counted so, or had to wait until a snapshot frees the log.
     std::uint64_t blocked_writes() const { return blocked_writes_; }
 
-    // Whether writers are paced in this turn. Only then can a put wait while a renewal may go on.
+    // Whether writers are paced in this turn. Commands that store nothing then have their own part.
     bool is_log_nearly_full() const { return log_.is_nearly_full(); }
     // Whether a follower must drop entries now. True only if a snapshot can free the memory.
     bool is_log_full() const;

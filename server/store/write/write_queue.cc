@@ -198,6 +198,10 @@ std::int64_t WriteQueue::next_turn_ns() const {
 // Moves writes to starting_ and their commands to payloads_. The others wait in their lines.
 void WriteQueue::choose_proposals(bool disk_full) {
     has_applied_ = false;
+    const bool is_paced = admission_.is_log_nearly_full();
+    if (!std::exchange(has_split_lines_, is_paced) && is_paced) {
+        split_lines();
+    }
     std::swap(starting_, queued_);
     std::erase_if(starting_, [&](Pending& write) {
         // While nobody waits, there is no turn to wait for.
@@ -205,8 +209,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
             takes_turn(write, admission_.cost_of(write.writer.owner, write.bytes()))) {
             return false;
         }
-        const Line line{write.writer, write.origin,
-                        admission_.is_log_nearly_full() && !waits_with_puts(write.bytes())};
+        const Line line{write.writer, write.origin, is_paced && !waits_with_puts(write.bytes())};
         waiting_.push(line, std::move(write));
         return true;
     });
@@ -229,6 +232,22 @@ void WriteQueue::choose_proposals(bool disk_full) {
         starting_.push_back(std::move(write));
         return true;
     });
+}
+
+// A renewal that already waits must not stay behind a put that is now held, or its lock expires.
+void WriteQueue::split_lines() {
+    std::vector<Pending> passing;
+    waiting_.erase_if([&passing](Pending& write) {
+        if (waits_with_puts(write.bytes())) {
+            return false;
+        }
+        passing.push_back(std::move(write));
+        return true;
+    });
+    for (Pending& write : passing) {
+        const Line line{write.writer, write.origin, true};
+        waiting_.push(line, std::move(write));
+    }
 }
 
 bool WriteQueue::takes_turn(Pending& write, const Admission::Cost& cost) {
@@ -277,6 +296,7 @@ raft::Payload WriteQueue::payload_of(Pending& write) {
 }
 
 void WriteQueue::forward_queued() {
+    has_split_lines_ = false;
     const raft::NodeId leader = node_.core().leader_id();
     // A node that is handing leadership over refuses for a while.
     if (leader == 0 || (leader == refused_by_ && now_ns_ < ask_again_ns_)) {

@@ -137,8 +137,8 @@ class WriteQueue {
     struct Line {
         Writer writer;
         raft::NodeId origin = 0;
-        // For the renewals and deletes that arrive while the log is nearly full. At other times
-        // they share the line of the puts, which keeps their order.
+        // For renewals and deletes while the log is nearly full. At other times they share the
+        // line of the puts, so that a client's small writes don't change places for no gain.
         bool passes_puts = false;
         friend auto operator<=>(const Line&, const Line&) = default;
     };
@@ -147,6 +147,7 @@ class WriteQueue {
     fsm::TokenId owner_of(std::string_view command);
     Gathering::Round last_round() const;
     void choose_proposals(bool disk_full);
+    void split_lines();
     bool takes_turn(Pending& write, const Admission::Cost& cost);
     void propose_chosen();
     raft::Payload payload_of(Pending& write);
@@ -173,6 +174,7 @@ class WriteQueue {
     std::int64_t now_ns_ = 0;                           // of this turn
     std::vector<Pending> queued_;                       // since the last proposal
     FairQueue<Line, Pending> waiting_;  // for their turn, or for room on the way to the leader
+    bool has_split_lines_ = false;      // all writes in waiting_ that may pass the puts can do so
     bool may_hold_peers_writes_ = false;
     bool has_applied_ = false;        // since waiting_ was last served
     std::vector<Pending> starting_;   // while queued_ is proposed or forwarded; keeps its memory

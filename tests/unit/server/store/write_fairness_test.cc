@@ -364,6 +364,58 @@ TEST_CASE("write fairness: a tight log stops the heavy writer, with room left fo
     CHECK(rig.is_applied(removal));
 }
 
+TEST_CASE(
+    "write fairness: a delete that already waits passes the puts that a full log then holds") {
+    Rig rig({.work_max = 256});
+    for (int i = 0; i < 20; ++i) {
+        rig.ask(heavy, set_of("a", 60'000));
+    }
+    std::string remove;
+    fsm::encode_delete("lock", 0, remove);
+    const auto removal = rig.ask(heavy, remove);
+    rig.round();
+    REQUIRE(rig.queue.queued() > 10);
+
+    NodeState late;
+    late.unplanned_bytes = 100 * megabyte;
+    for (int i = 0; i < 3; ++i) {
+        rig.admission.start_turn(rig.time_ns, late, {});
+        rig.queue.start_turn(rig.time_ns);
+        rig.node.acknowledge_all();
+    }
+    CHECK(rig.is_applied(removal));
+    CHECK(rig.queue.queued() >= 10);
+}
+
+TEST_CASE(
+    "write fairness: renewals get new parts of a follower's log only if its disk is unmeasured") {
+    Rig rig;
+    v1::LogRoom room;
+    room.set_bytes_max(80'000);
+    SUBCASE("unmeasured") {
+        room.set_is_unmeasured(true);
+    }
+    SUBCASE("full") {}
+    std::string remove;
+    fsm::encode_delete("missing", 0, remove);
+    const auto round = [&] {
+        rig.admission.on_report(2, room, rig.time_ns);
+        rig.round();
+    };
+    round();
+    for (int i = 0; i < 150; ++i) {
+        rig.ask(heavy, remove);
+    }
+    for (int i = 0; i < 150; ++i) {  // until the first part is used up
+        round();
+    }
+    const std::size_t held = rig.queue.queued();
+    REQUIRE(held > 0);
+    rig.time_ns += Admission::period_ns;
+    round();
+    CHECK((rig.queue.queued() < held) == room.is_unmeasured());
+}
+
 TEST_CASE("write fairness: a follower's full log slows the heavy writer only if it is needed") {
     Rig rig;
     v1::LogRoom room;
