@@ -416,6 +416,21 @@ TEST_CASE(
     CHECK((rig.queue.queued() < held) == room.is_unmeasured());
 }
 
+TEST_CASE("write fairness: a follower calls its disk unmeasured only while space may be left") {
+    Rig rig;
+    rig.node.follow(rig.node.node.core().term() + 1);
+    NodeState late;
+    late.unplanned_bytes = megabyte;
+    late.disk_plan.log_growth_bytes_max = 10 * megabyte;
+    for (const std::size_t log_growth_bytes : {megabyte, 10 * megabyte}) {
+        rig.time_ns += Admission::report_ns;
+        rig.node.transport.notes.clear();
+        rig.admission.start_turn(rig.time_ns, late, {}, log_growth_bytes);
+        const v1::LogRoom& room = rig.node.transport.notes.at(0).note.log_room();
+        CHECK(room.is_unmeasured() == (log_growth_bytes == megabyte));
+    }
+}
+
 TEST_CASE("write fairness: a follower's full log slows the heavy writer only if it is needed") {
     Rig rig;
     v1::LogRoom room;
