@@ -1,5 +1,4 @@
 """The cluster that is tormented: nodes with a disk, a clock and a program of their own."""
-import functools
 import os
 import shutil
 import subprocess
@@ -55,13 +54,6 @@ def _is_sanitized(program):
     return b"__asan_init" in content or b"__tsan_init" in content
 
 
-@functools.cache
-def waits_by_steady_clock(program: str) -> bool:
-    """A build for an old C library waits by the wall clock. The kernel doesn't see a shift, so such a wait would hang."""
-    with open(program, "rb") as file:
-        return b"pthread_cond_clockwait" in file.read()
-
-
 class Machine(harness.Node):
     """A node, and what is around it."""
 
@@ -73,12 +65,10 @@ class Machine(harness.Node):
         self.options = []
         if cluster.clocks.unavailable is None:
             set_clock(self.clock_path, 0)
+            self.environment = cluster.clocks.environment(self.clock_path)
 
     def start(self, *options, **more):
         self.program = self.cluster.programs[1 if self.is_old else 0]
-        clocks = self.cluster.clocks
-        is_shifted = clocks.unavailable is None and (not self.is_old or waits_by_steady_clock(self.program))
-        self.environment = clocks.environment(self.clock_path) if is_shifted else {}
         super().start(*self.options, *options, **more)
 
 
