@@ -14,8 +14,8 @@ void HistoryCheck::on_step(const server::Replica& replica, std::int64_t now_ns) 
         return;
     }
     excuse_until(std::max(reference_.first_index(), reference_.forgotten_at(UINT64_MAX)));
-    // The node measures ages by stamps, which can be a little older than the commit.
-    if (oldest > excused_ && (now_ns - reference_.at(oldest).seen_ns > swarm_.history_ns / 2 ||
+    // A change ages from its stamp. A paused leader can commit it much later.
+    if (oldest > excused_ && (now_ns - reference_.at(oldest).proposed_ns > swarm_.history_ns / 2 ||
                               reference_.at(reference_.last_index()).time_ns >
                                   reference_.at(oldest).time_ns + swarm_.history_ns / 2)) {
         excuse_until(oldest);

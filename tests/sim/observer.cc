@@ -138,7 +138,8 @@ void Observer::check_log(Watched& one, const raft::Core& core) {
     for (raft::Index index = std::max(from, log.first_index()); index <= log.last_index();
          ++index) {
         const raft::Entry& entry = log.at(index);
-        const Appended appended{digest_of(entry), log.term_at(index - 1).value_or(0)};
+        const Appended appended{digest_of(entry), log.term_at(index - 1).value_or(0),
+                                queue_.now_ns()};
         const auto [known, fresh] = appended_.emplace(std::pair(index, entry.term), appended);
         require(fresh || (known->second.digest == appended.digest &&
                           known->second.previous_term == appended.previous_term),
@@ -183,7 +184,8 @@ void Observer::check_commit(Watched& one, const raft::Core& core) {
                     durable_on_quorum(entry, core.committed_configuration()) ||
                     durable_on_quorum(entry, one.configuration),
                 "node ", core.id(), " committed ", index, " before a quorum has it durable");
-        reference_.append(entry, queue_.now_ns(), core.term());
+        reference_.append(entry, appended_.at({index, entry.term}).seen_ns, queue_.now_ns(),
+                          core.term());
         if (entry.kind == raft::EntryKind::configuration) {
             require(raft::decode_configuration(entry.payload.view(), configurations_[index]),
                     "a configuration at ", index, " that nobody can read");

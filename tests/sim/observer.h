@@ -93,6 +93,7 @@ class Observer {
     struct Appended {
         std::uint64_t digest = 0;
         raft::Term previous_term = 0;
+        std::int64_t seen_ns = 0;  // virtual time
     };
 
     // Until a store's first entry is committed, each leader may move the base of the log elsewhere

@@ -90,12 +90,14 @@ const Reference::Committed& Reference::at(raft::Index index) const {
     return *std::prev(after);
 }
 
-void Reference::append(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term) {
+void Reference::append(const raft::Entry& entry, std::int64_t proposed_ns, std::int64_t now_ns,
+                       raft::Term seen_term) {
     advance_to(entry.index);
     require(log_.empty() || entry.stamp_ns >= log_.back().stamp_ns, "log time went back at ",
             entry.index);
     require(log_.empty() || entry.term >= log_.back().term, "terms go back at ", entry.index);
     apply(entry, now_ns, seen_term);
+    log_.back().proposed_ns = proposed_ns;
 }
 
 void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term) {

@@ -69,8 +69,9 @@ class Reference {
         fsm::Version version = 0;         // after it
         // Null unless the entry ends the first state of a store. Such an entry is in no log.
         fsm::SharedTokens first_tokens = {};
-        bool is_inherited = false;  // then the next entry leaps
-        bool is_suspended = false;  // after it
+        bool is_inherited = false;             // then the next entry leaps
+        bool is_suspended = false;             // after it
+        std::int64_t proposed_ns = INT64_MAX;  // virtual time at which a log first had it
     };
 
     explicit Reference(Trace& trace) : trace_(trace) {}
@@ -92,7 +93,8 @@ class Reference {
     fsm::StoreId successor() const { return successor_; }
     bool is_suspended() const { return !log_.empty() && log_.back().is_suspended; }
     // The entry after last_index() is committed.
-    void append(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term);
+    void append(const raft::Entry& entry, std::int64_t proposed_ns, std::int64_t now_ns,
+                raft::Term seen_term);
 
     // Whether the digest of the whole state is taken after this entry, here and on every node:
     // after each of the first ones, where it costs little, then after some.

@@ -17,7 +17,7 @@ void Reference::begin_store(const Reference* source, const fsm::StateMachine& fi
             if (each.first_tokens) {
                 append_origin(each.entry, each.first_tokens, each.is_inherited, each.is_suspended);
             } else {
-                append(each.entry, each.seen_ns, each.seen_term);
+                append(each.entry, each.proposed_ns, each.seen_ns, each.seen_term);
             }
         }
     }
