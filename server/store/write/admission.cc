@@ -98,6 +98,14 @@ bool Admission::admit_queued(const Writer& writer, std::size_t bytes, Ticket& ti
     return true;
 }
 
+bool Admission::admit_extra(fsm::TokenId owner, std::size_t bytes, Ticket& ticket) {
+    if (!queued_.admits_extra(owner, 1) || !queued_bytes_.admits_extra(owner, bytes)) {
+        return false;
+    }
+    ticket = {queued_.take_extra(owner, 1), queued_bytes_.take_extra(owner, bytes)};
+    return true;
+}
+
 Admission::Cost Admission::cost_of(fsm::TokenId owner, std::string_view command) const {
     const fsm::CommandCost cost = estimator_.cost_of(state_.data(), command);
     const std::size_t bytes = command.size() + cost.returned_bytes;

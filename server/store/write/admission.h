@@ -77,6 +77,9 @@ class Admission {
 
     // Fills `ticket` if the write may wait for a leader or for its turn.
     [[nodiscard]] bool admit_queued(const Writer& writer, std::size_t bytes, Ticket& ticket);
+    // The same for a renewal or a delete that admit_queued() has refused. A few of them get in, so
+    // that a user's waiting puts don't cost it its locks.
+    [[nodiscard]] bool admit_extra(fsm::TokenId owner, std::size_t bytes, Ticket& ticket);
     // A forwarded write holds only its bytes. This counts it as queued again, even beyond
     // the limit.
     void requeue(const Writer& writer, Ticket& ticket) { ticket.count = queued_.take(writer, 1); }

@@ -122,7 +122,9 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
 void WriteQueue::admit(Pending write) {
     const std::size_t bytes = write.bytes().size();
     write.writer = {owner_of(write.bytes()), limits_.is_large(bytes)};
-    if (!admission_.admit_queued(write.writer, bytes, write.ticket)) {
+    if (!admission_.admit_queued(write.writer, bytes, write.ticket) &&
+        (waits_with_puts(write.bytes()) ||
+         !admission_.admit_extra(write.writer.owner, bytes, write.ticket))) {
         finish(write, Failure::overloaded);
         return;
     }

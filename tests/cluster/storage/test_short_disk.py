@@ -17,6 +17,7 @@ from disks import small_disk
 from paused_threads import paused_thread
 from program import run
 from stores import eventually, expect
+from stream_socket import Socket
 
 DROPPING = "dropping old versions"
 
@@ -117,6 +118,26 @@ def test_a_renewal_passes_its_users_writes_that_wait_for_the_snapshot_thread(mak
             eventually(lambda: queued_writes(node), "the put waits")
             expect(client.request("PATCH", "/v1/values/lock", {"ttl": "1h"}), 200)
             assert queued_writes(node), "the put no longer waits"
+        finish()
+
+
+def test_a_renewal_gets_into_a_queue_that_waiting_puts_have_filled(make_cluster):
+    cluster = unstarted(make_cluster)
+    node = cluster.nodes[0]
+    with small_disk(node, "tmpfs", 310), contextlib.ExitStack() as sockets:
+        start(cluster, 32_768)
+        expect(node.client().put("lock", "mine", ttl="1h"), 201)
+        with paused_thread(node.process.pid, "cairn-snap"):
+            assert write_until_refused(node, "/v1/raw/v?store=default", 50_000).status in (503, 504)
+            finish = harness.in_background(lambda: node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000))
+            eventually(lambda: queued_writes(node), "the put waits")
+            for _ in range(300):  # more than the queue takes
+                last = sockets.enter_context(contextlib.closing(Socket(node)))
+                for number in range(60):
+                    last.say(id=number, timeout="60s", operations=[{"put": {"name": "tiny", "value": ""}}])
+            assert last.hear()["error"]["status"] == 503
+            expect(node.client().request("PATCH", "/v1/values/lock", {"ttl": "1h"}), 200)
+            assert queued_writes(node) > 10_000, "the puts no longer wait"
         finish()
 
 

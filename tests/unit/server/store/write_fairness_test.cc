@@ -431,6 +431,63 @@ TEST_CASE("write fairness: a follower calls its disk unmeasured only while space
     }
 }
 
+TEST_CASE("write fairness: each time that pacing begins, waiting deletes pass the puts") {
+    Rig rig({.work_max = 256});
+    NodeState late;
+    late.unplanned_bytes = 100 * megabyte;
+    const auto paced_rounds = [&] {
+        for (int i = 0; i < 3; ++i) {
+            rig.admission.start_turn(rig.time_ns, late, {});
+            rig.queue.start_turn(rig.time_ns);
+            rig.node.acknowledge_all();
+        }
+    };
+    for (int i = 0; i < 20; ++i) {
+        rig.ask(heavy, set_of("a", 60'000));
+    }
+    paced_rounds();
+    std::string remove;
+    fsm::encode_delete("lock", 0, remove);
+    const auto removal = rig.ask(heavy, remove);
+    SUBCASE("after a turn without pacing") {
+        rig.round();
+    }
+    SUBCASE("after a turn as a follower") {
+        rig.node.follow(rig.node.node.core().term() + 1);
+        rig.node.transport.takes_notes = false;
+        rig.turn();
+        rig.node.lead();
+    }
+    REQUIRE(!rig.is_applied(removal));
+    paced_rounds();
+    CHECK(rig.is_applied(removal));
+    CHECK(rig.queue.queued() >= 10);
+}
+
+TEST_CASE("write fairness: a few deletes get into a queue that their user's puts have filled") {
+    const WriteQueueLimits limits{.held_max = 640, .held_bytes_max = 8U << 20U};
+    Rig rig(limits);
+    SUBCASE("by their number") {
+        rig.flood(set_of("a", 1));
+    }
+    SUBCASE("by their bytes") {
+        for (const std::size_t bytes : {60'000U, 1000U, 1U}) {
+            rig.flood(set_of("a", bytes));
+        }
+    }
+    std::string remove;
+    fsm::encode_delete("a-name-that-is-longer-than-the-last-put", 0, remove);
+    const std::size_t puts = rig.queue.queued();
+    rig.flood(remove);
+    CHECK(rig.queue.queued() == puts + limits.held_max / 64);
+    const auto other = rig.ask(light, set_of("b", 1));
+    for (int i = 0; i < 10; ++i) {
+        rig.round();
+    }
+    CHECK(rig.is_applied(other));
+    CHECK(!rig.admission.has_tickets());
+}
+
 TEST_CASE("write fairness: a follower's full log slows the heavy writer only if it is needed") {
     Rig rig;
     v1::LogRoom room;
