@@ -300,7 +300,9 @@ void Observer::check_bounds(const server::Replica& replica) {
     const server::WriteQueue& writes = replica.writes();
     // One of the replica's own comes beside, and one that is larger goes alone.
     require(writes.forwarded() <= swarm_.writes_forwarded_max, "too many writes were passed on");
-    require(writes.queued() <= swarm_.writes_held_max + swarm_.writes_forwarded_max + 1,
+    const std::size_t extra_max = std::max<std::size_t>(
+        writes.limits().extra_bytes_max() / server::WriteQueueLimits::held_overhead_bytes, 1);
+    require(writes.queued() <= swarm_.writes_held_max + extra_max + swarm_.writes_forwarded_max + 1,
             "too many writes wait");
     const std::size_t reply_bytes = writes.reply_bytes();
     const std::size_t command_bytes = writes.held_bytes();

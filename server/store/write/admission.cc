@@ -57,6 +57,7 @@ Admission::Admission(const raft::Core& core, raft::Transport& transport, const S
       log_bytes_max_(log_bytes_max),
       queued_(limits.held_max),
       queued_bytes_(limits.held_bytes_max),
+      extra_bytes_(limits.extra_bytes_max()),
       work_(limits.work_max),
       large_bytes_(limits.large_bytes_max) {}
 
@@ -98,11 +99,12 @@ bool Admission::admit_queued(const Writer& writer, std::size_t bytes, Ticket& ti
     return true;
 }
 
-bool Admission::admit_extra(fsm::TokenId owner, std::size_t bytes, Ticket& ticket) {
-    if (!queued_.admits_extra(owner, 1) || !queued_bytes_.admits_extra(owner, bytes)) {
+bool Admission::admit_extra(const Writer& writer, std::size_t bytes, Ticket& ticket) {
+    const std::size_t memory_bytes = bytes + WriteQueueLimits::held_overhead_bytes;
+    if (!extra_bytes_.admits(writer, memory_bytes)) {
         return false;
     }
-    ticket = {queued_.take_extra(owner, 1), queued_bytes_.take_extra(owner, bytes)};
+    ticket = {SharedLimit::Part(), extra_bytes_.take(writer, memory_bytes)};
     return true;
 }
 

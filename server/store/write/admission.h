@@ -77,18 +77,19 @@ class Admission {
 
     // Fills `ticket` if the write may wait for a leader or for its turn.
     [[nodiscard]] bool admit_queued(const Writer& writer, std::size_t bytes, Ticket& ticket);
-    // The same for a renewal or a delete that admit_queued() has refused. A few of them get in, so
-    // that a user's waiting puts don't cost it its locks.
-    [[nodiscard]] bool admit_extra(fsm::TokenId owner, std::size_t bytes, Ticket& ticket);
+    // Fills `ticket` if a renewal or a delete may wait although admit_queued() has refused it. Such
+    // writes have a small limit of their own, so that no lock expires because puts fill the queue.
+    [[nodiscard]] bool admit_extra(const Writer& writer, std::size_t bytes, Ticket& ticket);
     // A forwarded write holds only its bytes. This counts it as queued again, even beyond
     // the limit.
     void requeue(const Writer& writer, Ticket& ticket) { ticket.count = queued_.take(writer, 1); }
     std::size_t queued_count() const { return queued_.used(); }
     std::size_t queued_bytes() const { return queued_bytes_.used(); }
+    std::size_t extra_bytes() const { return extra_bytes_.used(); }
     // For tests.
     bool has_tickets() const {
-        return !(queued_.is_unused() && queued_bytes_.is_unused() && work_.is_unused() &&
-                 large_bytes_.is_unused());
+        return !(queued_.is_unused() && queued_bytes_.is_unused() && extra_bytes_.is_unused() &&
+                 work_.is_unused() && large_bytes_.is_unused());
     }
 
     Cost cost_of(fsm::TokenId owner, std::string_view command) const;
@@ -142,6 +143,7 @@ class Admission {
     fsm::CostEstimator estimator_;
     SharedLimit queued_;
     SharedLimit queued_bytes_;
+    SharedLimit extra_bytes_;
     SharedLimit work_;
     SharedLimit large_bytes_;
 

@@ -23,15 +23,14 @@ struct Writer {
 // The first eighth of the limit is charged to no writer, so a lightly loaded node skips the
 // per-writer accounting.
 class SharedLimit {
-    enum Kind : std::uint8_t { small, large, extra };
-    using Holdings = std::map<fsm::TokenId, std::array<std::size_t, 3>>;  // by Kind
+    using Holdings = std::map<fsm::TokenId, std::array<std::size_t, 2>>;  // by Writer::is_large
 
     struct Release {
         void operator()(SharedLimit* limit) const { limit->give_back(*this); }
 
         Holdings::value_type* holder;  // null: charged to no writer
         std::uint32_t amount;
-        Kind kind;
+        bool is_large;
     };
 
  public:
@@ -55,25 +54,21 @@ class SharedLimit {
             return true;
         }
         // A token doesn't get twice as much with writes of both sizes, but a few small ones pass.
-        const std::size_t own = found->second[kind_of(writer)];
-        const bool counts_apart = writer.owner == 0 || is_little(own + amount);
-        const std::size_t held = counts_apart ? own : found->second[small] + found->second[large];
+        const std::size_t own = found->second[writer.is_large ? 1 : 0];
+        const bool counts_apart = writer.owner == 0 || own + amount <= max_ / 64;
+        const std::size_t held = counts_apart ? own : found->second[0] + found->second[1];
         return held == 0 || is_fair_share(held + amount, used_, amount, max_, 3);
     }
 
     // Takes `amount` without checking admits(). It must fit in 32 bits.
     [[nodiscard]] Part take(const Writer& writer, std::size_t amount) {
-        return take(writer.owner, kind_of(writer), amount);
-    }
-
-    // The same two for the little that an owner may hold beyond its share, but within the limit.
-    bool admits_extra(fsm::TokenId owner, std::size_t amount) const {
-        const auto found = holdings_.find(owner);
-        return used_ + amount <= max_ &&
-               is_little((found == holdings_.end() ? 0 : found->second[extra]) + amount);
-    }
-    [[nodiscard]] Part take_extra(fsm::TokenId owner, std::size_t amount) {
-        return take(owner, extra, amount);
+        Holdings::value_type* holder = nullptr;
+        if (amount != 0 && !is_calm_with(amount)) {
+            holder = &*holdings_.try_emplace(writer.owner).first;
+            holder->second[writer.is_large ? 1 : 0] += amount;
+        }
+        used_ += amount;
+        return Part(this, {holder, static_cast<std::uint32_t>(amount), writer.is_large});
     }
 
     // Existing parts stay, even if they exceed the new limit.
@@ -83,23 +78,12 @@ class SharedLimit {
 
  private:
     bool is_calm_with(std::size_t amount) const { return used_ + amount <= max_ / 8; }
-    bool is_little(std::size_t amount) const { return amount <= max_ / 64; }
-    static Kind kind_of(const Writer& writer) { return writer.is_large ? large : small; }
-    Part take(fsm::TokenId owner, Kind kind, std::size_t amount) {
-        Holdings::value_type* holder = nullptr;
-        if (amount != 0 && !is_calm_with(amount)) {
-            holder = &*holdings_.try_emplace(owner).first;
-            holder->second[kind] += amount;
-        }
-        used_ += amount;
-        return Part(this, {holder, static_cast<std::uint32_t>(amount), kind});
-    }
     void give_back(const Release& part) {
         used_ -= part.amount;
         if (part.holder != nullptr) {
-            Holdings::mapped_type& held = part.holder->second;
-            held[part.kind] -= part.amount;
-            if (held[small] + held[large] + held[extra] == 0) {
+            std::array<std::size_t, 2>& held = part.holder->second;
+            held[part.is_large ? 1 : 0] -= part.amount;
+            if (held[0] + held[1] == 0) {
                 holdings_.erase(fsm::TokenId{part.holder->first});
             }
         }

@@ -32,6 +32,12 @@ struct WriteQueueLimits {
     // How long to wait for the answer of a leader after another one was elected.
     std::int64_t outlived_ns = 500'000'000;
 
+    // The memory of a waiting write besides its command, estimated.
+    static constexpr std::size_t held_overhead_bytes = 512;
+
+    // For renewals and deletes that the limits of held writes refuse. Each counts with its
+    // overhead.
+    std::size_t extra_bytes_max() const { return held_bytes_max / 64; }
     bool is_large(std::size_t bytes) const { return bytes >= large_bytes_min; }
     // The size limit of one message with several commands or replies.
     std::size_t batch_bytes_max() const { return large_bytes_min / 4; }

@@ -124,7 +124,7 @@ void WriteQueue::admit(Pending write) {
     write.writer = {owner_of(write.bytes()), limits_.is_large(bytes)};
     if (!admission_.admit_queued(write.writer, bytes, write.ticket) &&
         (waits_with_puts(write.bytes()) ||
-         !admission_.admit_extra(write.writer.owner, bytes, write.ticket))) {
+         !admission_.admit_extra(write.writer, bytes, write.ticket))) {
         finish(write, Failure::overloaded);
         return;
     }

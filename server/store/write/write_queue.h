@@ -79,7 +79,8 @@ class WriteQueue {
     std::size_t held_bytes() const { return admission_.queued_bytes(); }
     // The memory of the writes and replies that wait, estimated.
     std::size_t memory_bytes() const {
-        return held_bytes() + reply_bytes() + 512 * admission_.queued_count();
+        return held_bytes() + reply_bytes() + admission_.extra_bytes() +
+               WriteQueueLimits::held_overhead_bytes * admission_.queued_count();
     }
     std::size_t reply_bytes() const { return replies_.bytes(); }
     const WriteQueueLimits& limits() const { return limits_; }

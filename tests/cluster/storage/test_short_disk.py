@@ -129,7 +129,8 @@ def test_a_renewal_gets_into_a_queue_that_waiting_puts_have_filled(make_cluster)
         expect(node.client().put("lock", "mine", ttl="1h"), 201)
         with paused_thread(node.process.pid, "cairn-snap"):
             assert write_until_refused(node, "/v1/raw/v?store=default", 50_000).status in (503, 504)
-            finish = harness.in_background(lambda: node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000))
+            finish = harness.in_background(
+                lambda: expect(node.client(60).request("PUT", "/v1/raw/v?timeout=60s", b"." * 50_000), 200))
             eventually(lambda: queued_writes(node), "the put waits")
             for _ in range(300):  # more than the queue takes
                 last = sockets.enter_context(contextlib.closing(Socket(node)))

@@ -464,7 +464,7 @@ TEST_CASE("write fairness: each time that pacing begins, waiting deletes pass th
     CHECK(rig.queue.queued() >= 10);
 }
 
-TEST_CASE("write fairness: a few deletes get into a queue that their user's puts have filled") {
+TEST_CASE("write fairness: a few deletes of each user get into a queue that puts have filled") {
     const WriteQueueLimits limits{.held_max = 640, .held_bytes_max = 8U << 20U};
     Rig rig(limits);
     SUBCASE("by their number") {
@@ -475,12 +475,25 @@ TEST_CASE("write fairness: a few deletes get into a queue that their user's puts
             rig.flood(set_of("a", bytes));
         }
     }
+    SUBCASE("beyond a limit that other stores have lowered") {
+        rig.flood(set_of("a", 1));
+        NodeState busy;
+        busy.used.write_bytes = 2 * limits.held_bytes_max - megabyte;
+        rig.admission.start_turn(rig.time_ns, busy, {});
+        REQUIRE(rig.ask(light, set_of("b", 1))->failure == Failure::overloaded);
+    }
     std::string remove;
-    fsm::encode_delete("a-name-that-is-longer-than-the-last-put", 0, remove);
+    fsm::encode_delete(std::string(500, 'n'), 0, remove);
     const std::size_t puts = rig.queue.queued();
+    const std::size_t put_bytes = rig.queue.memory_bytes();
     rig.flood(remove);
-    CHECK(rig.queue.queued() == puts + limits.held_max / 64);
-    const auto other = rig.ask(light, set_of("b", 1));
+    CHECK(rig.queue.queued() > puts + 50);
+    CHECK(rig.queue.memory_bytes() > put_bytes + limits.extra_bytes_max() / 2);
+    CHECK(rig.queue.memory_bytes() < put_bytes + limits.extra_bytes_max());
+
+    remove.clear();
+    fsm::encode_delete("lock", 0, remove);
+    const auto other = rig.ask(light, remove);
     for (int i = 0; i < 10; ++i) {
         rig.round();
     }
