@@ -75,7 +75,7 @@ void LockWorkers::on_created(Worker& worker, const fsm::Output& output) {
     }
     const auto [holder, is_new] = holders_.emplace(worker.name, worker.key);
     require(is_new, worker.key, " and ", holder->second, " both hold ", worker.name);
-    if (!worker.gives_up) {
+    if (worker.waits && !worker.gives_up) {
         check_order(worker);
     }
     cluster_.queue.after(random_.around(60 * ms), [this, &worker, index = output.index] {
@@ -84,14 +84,13 @@ void LockWorkers::on_created(Worker& worker, const fsm::Output& output) {
     });
 }
 
-// A waiter that has lost a race against a try is out of the queue for a moment.
 void LockWorkers::check_order(const Worker& winner) const {
     for (const Worker& other : workers_) {
         const bool is_queued =
             other.asked && other.name == winner.name && other.sent_ns >= healthy_since_ns &&
             other.sent_ns + other.asked->query.wait_ms * ms > now_ns() + 100 * ms;
-        require(has_tries_ || !is_queued || other.sent_ns + 100 * ms > winner.first_sent_ns,
-                winner.key, " overtakes ", other.key);
+        require(!is_queued || other.sent_ns + 100 * ms > winner.first_sent_ns, winner.key,
+                " overtakes ", other.key);
     }
 }
 

@@ -229,7 +229,8 @@ void WaitQueue::serve(const fsm::StateMachine& data, std::int64_t now_ns) {
             continue;
         }
         const Waiter* const first = first_of(found->queue->first);
-        if (first->is_granted && first->key() == found->key()) {
+        if (first->is_granted && first->key() == found->key() &&
+            !found->queue->second.was_created) {
             grant(*found, now_ns);
         }
     }
@@ -295,8 +296,12 @@ void WaitQueue::advance(Queues::iterator named, const fsm::StateMachine& data,
                         std::int64_t now_ns) {
     auto& [name, queue] = *named;
     const std::optional<fsm::Value> holder = data.get(name);
-    if (std::exchange(queue.was_created, false) || holder) {
-        // If somebody else was faster, the node enqueues its waiter again.
+    queue.was_created |= holder.has_value();
+    // If somebody else was faster, the granted waiter stays first until its node has enqueued it
+    // again. Otherwise, the next waiter would pass it if the name is soon free again.
+    if (const Waiter* const granted = queue.granted_count > 0 ? first_of(name) : nullptr;
+        granted != nullptr && queue.was_created &&
+        fsm::find_key(data, granted->idempotency(), granted->sender).is_final) {
         while (queue.granted_count > 0) {
             remove(*first_of(name));
         }
@@ -326,6 +331,7 @@ const WaitQueue::Waiter* WaitQueue::first_of(std::string_view name) const {
 // All requests with its key may try, because the state machine applies only one of them.
 void WaitQueue::grant_first(const Waiter& first, const fsm::StateMachine& data,
                             std::int64_t now_ns) {
+    first.queue->second.was_created = false;
     first.queue->second.key_number = next_key_number(first.idempotency(), first.sender, data);
     std::vector<const Waiter*> same_key;
     for (auto [next, end] = waiters_.get<by_key>().equal_range(first.key()); next != end; ++next) {

@@ -92,7 +92,7 @@ class WaitQueue {
         std::size_t granted_count = 0;  // several only if they have the same key
         std::uint64_t key_number = 0;   // of that grant
         fsm::Index holder_index = 0;    // the last value that it has seen; 0: none
-        bool was_created = false;       // since advance()
+        bool was_created = false;       // since that grant
     };
     using Queues = std::map<std::string, Queue, std::less<>>;
     using Id = std::pair<raft::NodeId, std::uint64_t>;

@@ -107,7 +107,7 @@ void WaitingWrites::on_reply(const v1::WaitNote::Reply& reply, std::int64_t now_
         attempt(found, write.key_number, now_ns);
     } else {
         write.asked->answer.output = fsm::name_taken_output(write.create, reply.holder_index());
-        write.asked->answer.has_only_waited = write.is_resumed;
+        write.asked->answer.has_only_waited = write.is_resumed && !write.has_attempted;
         finish(found, Failure::none);
     }
 }
@@ -128,6 +128,7 @@ void WaitingWrites::attempt(Writes::iterator write, std::uint64_t key_number, st
     attempt->on_done = [this, id = write->first] { attempted_.push_back(id); };
     attempt->accept(channel_, now_ns);
     write->second.attempt = attempt;
+    write->second.has_attempted = true;
     write->second.key_number = key_number;
     start_(attempt);
 }

@@ -123,6 +123,7 @@ TEST_CASE("wait queue: a waiter that loses races goes on, and a repetition finds
             rig.apply(create_of("other " + std::to_string(lost)));
             const fsm::Output refusal = rig.write_granted("key");
             CHECK((fsm::is_name_taken(refusal) && !refusal.replayed));
+            rig.cancel(lost);  // as its node does after each attempt
             rig.serve();
         }
         rig.enqueue(100, "key");
@@ -135,6 +136,31 @@ TEST_CASE("wait queue: a waiter that loses races goes on, and a repetition finds
         REQUIRE(rig.serve() == Ids{101});
         const fsm::Output again = rig.write_granted("key");
         CHECK((again.status == fsm::Status::ok && again.replayed && again.index == index));
+    }
+}
+
+TEST_CASE("wait queue: nobody passes a waiter that has lost a race, while its node comes back") {
+    QueueRig rig;
+    rig.enqueue(1, "loses");
+    rig.enqueue(2, "next", 2);
+    rig.release();
+    REQUIRE(rig.serve() == Ids{1});
+    rig.apply(create_of("other"));
+    REQUIRE(fsm::is_name_taken(rig.write_granted("loses")));
+    CHECK(rig.serve().empty());
+    rig.release();
+    CHECK(rig.serve().empty());
+
+    SUBCASE("it is enqueued again") {
+        rig.enqueue(3, "loses", 3);  // the spent grant is of no use to a repetition
+        CHECK(rig.serve().empty());
+        rig.cancel(1);
+        rig.enqueue(1, "loses");
+        REQUIRE(rig.serve() == Ids{1, 3});
+        CHECK(rig.write_granted("loses").status == fsm::Status::ok);
+    }
+    SUBCASE("its node is frozen") {
+        CHECK(rig.serve(WaitQueue::grant_ns) == Ids{2});
     }
 }
 
