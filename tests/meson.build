@@ -210,6 +210,7 @@ test_files = {
     'unit/server/store/snapshot_service_test.cc',
     'unit/server/store/state_lender_test.cc',
     'unit/server/store/wait_queue_test.cc',
+    'unit/server/store/waiting_writes_test.cc',
     'unit/server/store/write_fairness_test.cc',
     'unit/server/store/write_pacing_test.cc',
     'unit/server/store/write_queue_test.cc',

@@ -297,8 +297,8 @@ void WaitQueue::advance(Queues::iterator named, const fsm::StateMachine& data,
     auto& [name, queue] = *named;
     const std::optional<fsm::Value> holder = data.get(name);
     queue.was_created |= holder.has_value();
-    // If somebody else was faster, the granted waiter stays first until its node has enqueued it
-    // again. Otherwise, the next waiter would pass it if the name is soon free again.
+    // A grant ends here only if its key has a final outcome. A waiter that has lost the race stays
+    // first until its node enqueues it again, or the next one could pass it in between.
     if (const Waiter* const granted = queue.granted_count > 0 ? first_of(name) : nullptr;
         granted != nullptr && queue.was_created &&
         fsm::find_key(data, granted->idempotency(), granted->sender).is_final) {

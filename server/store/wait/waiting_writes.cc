@@ -66,7 +66,8 @@ void WaitingWrites::take_output(v1::WaitNote& note, std::size_t bytes_max, std::
         cancels_.pop_back();
     }
     for (; !unsent_.empty() && bytes < bytes_max; unsent_.erase(unsent_.begin())) {
-        const Waiting& write = writes_.at(*unsent_.begin());
+        Waiting& write = writes_.at(*unsent_.begin());
+        ++write.enqueue_count;
         const std::int64_t waited_ns = now_ns - write.arrived_ns;
         v1::WaitNote::Enqueue& request = *note.add_enqueues();
         request.set_id(*unsent_.begin());
@@ -94,7 +95,8 @@ void WaitingWrites::on_reply(const v1::WaitNote::Reply& reply, std::int64_t now_
         const std::int64_t waited_ns =
             std::clamp<std::int64_t>(reply.waited_ns(), 0, fsm::ttl_ns_max);
         write.arrived_ns = std::min(write.arrived_ns, now_ns - waited_ns);
-        write.is_resumed = true;
+        // After a later enqueue, the position may be one that this very request has left.
+        write.is_resumed |= write.enqueue_count == 1;
     } else if (reply.kind() == Reply::GRANTED) {
         granted_[reply.id()] = reply.key_number();
     } else if (reply.kind() != Reply::TIMED_OUT) {
@@ -107,7 +109,7 @@ void WaitingWrites::on_reply(const v1::WaitNote::Reply& reply, std::int64_t now_
         attempt(found, write.key_number, now_ns);
     } else {
         write.asked->answer.output = fsm::name_taken_output(write.create, reply.holder_index());
-        write.asked->answer.has_only_waited = write.is_resumed && !write.has_attempted;
+        write.asked->answer.has_only_waited = write.is_resumed;
         finish(found, Failure::none);
     }
 }
@@ -128,7 +130,6 @@ void WaitingWrites::attempt(Writes::iterator write, std::uint64_t key_number, st
     attempt->on_done = [this, id = write->first] { attempted_.push_back(id); };
     attempt->accept(channel_, now_ns);
     write->second.attempt = attempt;
-    write->second.has_attempted = true;
     write->second.key_number = key_number;
     start_(attempt);
 }

@@ -64,8 +64,8 @@ class WaitingWrites {
         std::int64_t until_ns = 0;
         AskedPointer<Write> attempt = {};  // null while it is in the queue
         std::uint64_t key_number = 0;      // of the latest attempt
+        std::uint64_t enqueue_count = 0;   // how often a leader was told of it
         bool may_be_applied = false;       // by an earlier attempt
-        bool has_attempted = false;
         bool is_last_attempt = false;
         bool is_resumed = false;             // an earlier request with its key has waited
         std::int64_t waited_ns = 0;          // of this request, until its last attempt or its end

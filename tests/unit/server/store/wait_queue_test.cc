@@ -62,10 +62,10 @@ struct QueueRig {
         request.set_gives_up(gives_up);
         queue.on_note(from, note, ++now_ns);
     }
-    void cancel(std::uint64_t id) {
+    void cancel(std::uint64_t id, raft::NodeId from = 1) {
         v1::WaitNote note;
         note.add_cancels(id);
-        queue.on_note(1, note, now_ns);
+        queue.on_note(from, note, now_ns);
     }
     // Lets the time pass, and returns the ids of the replies of one kind.
     Ids serve(std::int64_t after_ns = 0, Reply::Kind kind = Reply::GRANTED) {
@@ -139,10 +139,10 @@ TEST_CASE("wait queue: a waiter that loses races goes on, and a repetition finds
     }
 }
 
-TEST_CASE("wait queue: nobody passes a waiter that has lost a race, while its node comes back") {
+TEST_CASE("wait queue: a waiter that has lost a race stays first until its node enqueues it") {
     QueueRig rig;
-    rig.enqueue(1, "loses");
-    rig.enqueue(2, "next", 2);
+    rig.enqueue(1, "loses", 2);
+    rig.enqueue(2, "next");
     rig.release();
     REQUIRE(rig.serve() == Ids{1});
     rig.apply(create_of("other"));
@@ -151,16 +151,24 @@ TEST_CASE("wait queue: nobody passes a waiter that has lost a race, while its no
     rig.release();
     CHECK(rig.serve().empty());
 
-    SUBCASE("it is enqueued again") {
-        rig.enqueue(3, "loses", 3);  // the spent grant is of no use to a repetition
-        CHECK(rig.serve().empty());
-        rig.cancel(1);
-        rig.enqueue(1, "loses");
-        REQUIRE(rig.serve() == Ids{1, 3});
+    const auto wins_again = [&rig](const Ids& granted) {
+        rig.cancel(1, 2);
+        rig.enqueue(1, "loses", 2);
+        REQUIRE(rig.serve() == granted);
         CHECK(rig.write_granted("loses").status == fsm::Status::ok);
+    };
+    SUBCASE("alone") {
+        wins_again({1});
+    }
+    SUBCASE("with a repetition, for which the spent grant is of no use") {
+        rig.enqueue(3, "loses", 3);
+        CHECK(rig.serve().empty());
+        wins_again({1, 3});
     }
     SUBCASE("its node is frozen") {
-        CHECK(rig.serve(WaitQueue::grant_ns) == Ids{2});
+        rig.queue.serve(rig.machine, rig.now_ns += WaitQueue::grant_ns);
+        CHECK(rig.queue.outboxes()[2].has_dropped_all);
+        CHECK(rig.serve() == Ids{2});
     }
 }
 
