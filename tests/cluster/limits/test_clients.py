@@ -69,7 +69,7 @@ def test_one_token_can_not_take_all_streams(make_cluster):
             own = held.enter_context(contextlib.closing(Socket(node, header=bearer(heavy))))
             for number in range(1000):
                 own.say(id=number, subscribe={"name": "heavy/" + "a" * 4000, "kind": "events"})
-            answers += [json.loads(own.socket.recv()) for _ in range(1000)]
+            answers += [own.hear() for _ in range(1000)]
         assert 1800 < sum("error" not in answer for answer in answers) < 2200
         assert answers[-1]["error"]["reason"] == "too_many_streams", answers[-1]
         light_works(node, light)
