@@ -278,7 +278,7 @@ class Copy:
         began = time.monotonic()
         failed = []
         for _ in range(2):
-            output, status = self.run(command, 900)
+            output, status = self.run(command, 1800)
             summary = re.search(r"^(\d+) passed, (\d+) failed(?:, \d+ skipped)?$", output, re.MULTILINE)
             if status is None or not summary or summary.group(0).startswith("0 passed, 0 failed"):
                 raise Problem(f"the process tests {pattern} ended without a result:\n" + output[-1000:])

@@ -162,9 +162,6 @@ def test_clients_that_send_slowly_hold_nobody_up(cluster, name):
     still_works(cluster, name)
 
 
-test_clients_that_send_slowly_hold_nobody_up.deadline_seconds = 90
-
-
 def test_garbage_on_the_raft_port(cluster, name):
     term = cluster.leader().status()["term"]
     for node in cluster.nodes:

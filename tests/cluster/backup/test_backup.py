@@ -69,9 +69,6 @@ def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluste
     assert restored.leader().client().get(f"{name}/after").json["index"] == written.json["index"]
 
 
-test_all_that_was_acknowledged_before_is_in_the_restored_cluster.deadline_seconds = 120
-
-
 @harness.regular_store_variant
 def test_a_stream_of_the_old_cluster_hears_of_the_gap(make_cluster, name, directory):
     cluster = make_cluster(size=1)
@@ -335,9 +332,6 @@ def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     rest = Only(cluster.node(4), cluster.node(5))
     recorder.check(rest)
     assert rest.nodes[0].client().put(f"{name}/last", "x").json["index"] > written.json["index"]
-
-
-test_a_survivor_becomes_a_new_cluster.deadline_seconds = 120
 
 
 class Only:

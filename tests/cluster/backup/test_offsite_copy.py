@@ -239,9 +239,6 @@ def test_an_upload_that_hangs_is_ended_and_repeated(make_cluster, directory):
         eventually(lambda: "timed out" in log.read_text() and "has succeeded" in log.read_text(), "it is repeated", 40)
 
 
-test_an_upload_that_hangs_is_ended_and_repeated.deadline_seconds = 120
-
-
 def test_expired_files_are_deleted_if_the_key_may(make_cluster, directory):
     service, red = production(make_cluster, directory, "--keep", "1s")
     with service:

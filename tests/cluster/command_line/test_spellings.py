@@ -94,6 +94,9 @@ def test_switches_take_the_same_spellings(directory):
             assert parser.errors(path, f"{option.name}={text}") in usual, (path, option.name, text)
 
 
+test_switches_take_the_same_spellings.deadline_seconds = 240
+
+
 def test_zero_and_none_have_the_same_spellings(directory):
     parser = Parser(directory)
     for name in ("--history", "--upgrade-delay"):

@@ -155,9 +155,6 @@ def test_an_address_that_never_comes_is_a_failure_that_systemd_restarts(director
         assert not os.path.exists(host.path("cairn-data"))
 
 
-test_an_address_that_never_comes_is_a_failure_that_systemd_restarts.deadline_seconds = 100
-
-
 def debian_server(network, number):
     """Debian's installer gives the server's own name a loopback address."""
     host = network.connect(f"node-{number}", f"10.9.0.{number}")

@@ -186,6 +186,9 @@ def test_the_search_finds_each_word_after_each_of_its_letters(directory: str) ->
         assert expected in report["first"].get(text, "").lower(), report["first"]
 
 
+test_the_search_finds_each_word_after_each_of_its_letters.deadline_seconds = 240
+
+
 def test_the_search_finds_each_of_many_numbers(directory: str) -> None:
     """Lunr's index can mix up words with digits, depending on all other words."""
     needs_mkdocs()

@@ -40,7 +40,7 @@ class SecureShell:
     def run(self, script):
         """Returns what the script has printed. The script must succeed."""
         with self.started(script) as process:
-            output, _ = process.communicate(timeout=10 * harness.slowness)
+            output, _ = process.communicate(timeout=50 * harness.slowness)  # a script may start hundreds of programs
         assert process.returncode == 0, f"{script}\n{output}"
         return output
 

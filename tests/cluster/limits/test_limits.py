@@ -189,9 +189,6 @@ def test_the_largest_values_there_may_be(make_cluster, name):
     assert too_large.status == 413, too_large.status
 
 
-test_the_largest_values_there_may_be.deadline_seconds = 120
-
-
 @harness.long
 def test_values_that_take_longer_than_an_election_timeout(make_cluster, name):
     """Each needs twice as long to reach the others. The leader stays, whichever node was asked."""
@@ -243,9 +240,6 @@ def test_values_larger_than_the_nodes_allow_now(make_cluster, name):
             assert got.status == 200 and got.body == value, (node.id, i, got.status, len(got.body))
     assert away.client().request("PUT", f"/v1/raw/{name}/0", values[0]).status == 413
     assert away.client().request("DELETE", f"/v1/raw/{name}/0").body == values[0]
-
-
-test_values_larger_than_the_nodes_allow_now.deadline_seconds = 120
 
 
 def test_memory_for_large_requests_and_answers(make_cluster, name):
@@ -340,6 +334,3 @@ def is_refused(connection):
         return False
     except ConnectionError:
         return True
-
-
-test_clients_cannot_take_all_files.deadline_seconds = 120

@@ -160,9 +160,6 @@ def test_some_loads_of_each_transport(make_cluster):
                 teams.light_works([node], is_thorough=False)
 
 
-test_some_loads_of_each_transport.deadline_seconds = 120
-
-
 def each_load(teams):
     with teams, teams.snapshots():
         for name in teams.loads:

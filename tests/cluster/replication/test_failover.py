@@ -34,9 +34,6 @@ def test_kill_the_leader_under_load(make_cluster, name):
         check_gap(gap)
 
 
-test_kill_the_leader_under_load.deadline_seconds = 120
-
-
 @harness.long
 @harness.store_variant
 def test_a_counter_survives_its_leader(make_cluster, name):

@@ -115,6 +115,3 @@ def test_histories_are_linearizable(make_cluster, name):
     final.close()
     print(f"    {history.check().splitlines()[-1]}; {rounds} rounds;"
           f" {history.count('unknown')} unknown, {history.count('not_applied')} not applied")
-
-
-test_histories_are_linearizable.deadline_seconds = 120

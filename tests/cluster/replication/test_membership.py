@@ -299,8 +299,3 @@ def test_a_damaged_snapshot_is_repaired_from_the_others(make_cluster, name):
         damage(newest, os.path.getsize(newest) // 2)
 
     damaged_run(make_cluster, name, ("--snapshot-entries", "200"), spoil, of_leader=False, only_store=bool(harness.store))
-
-
-for test in (test_a_damaged_log_is_repaired_from_the_others, test_a_leader_with_a_damaged_log_is_repaired_from_the_others,
-             test_a_log_that_is_gone_is_repaired_from_the_others, test_a_damaged_snapshot_is_repaired_from_the_others):
-    test.deadline_seconds = 120

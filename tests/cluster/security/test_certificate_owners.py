@@ -151,9 +151,6 @@ def test_taking_away_gives_no_credential_a_new_right(make_cluster, directory):
     assert losses > 3, losses
 
 
-test_taking_away_gives_no_credential_a_new_right.deadline_seconds = 120
-
-
 def test_a_certificate_that_moves_in_and_out_stands_for_no_user(make_cluster, directory):
     source, target = Secured(make_cluster, directory), Secured(make_cluster, directory)
     expect(source.bind("root", "red"), 201)

@@ -99,9 +99,6 @@ def test_writing_goes_on_while_members_come_back_by_snapshot(make_cluster, name)
     recorder.check(cluster)
 
 
-test_writing_goes_on_while_members_come_back_by_snapshot.deadline_seconds = 120
-
-
 @harness.long
 def test_large_values_dont_wait_for_many_entries(make_cluster, name):
     """The log is trimmed by its bytes too, so what is overwritten doesn't pile up in memory."""
