@@ -65,7 +65,8 @@ class Report:
         results = Results(*map(int, totals.groups("0"))) if totals else self.seen
         if results.failed and not self.failures:
             self._show_failure(f"FAIL {self.name}")
-        show(f"  {self.name}: {results} in {self._elapsed()}")
+        cpu_seconds = os.times().children_user + os.times().children_system
+        show(f"  {self.name}: {results} in {self._elapsed()}, with {cpu_seconds:.0f} s of CPU time")
         return results
 
     def _show_failure(self, line: str) -> None:
