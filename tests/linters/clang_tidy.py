@@ -147,7 +147,8 @@ def check_batch(batch, build_directory):
         with open(source, "w", encoding="utf-8") as file:
             file.writelines(line + "\n" for line, _, _ in lines)
         with open(os.path.join(directory, "compile_commands.json"), "w", encoding="utf-8") as file:
-            arguments = [*batch.arguments, "-Wno-everything", "-c", source]  # warnings are for the build
+            # Warnings are for the build, except the one that meson.build turns off for GCC.
+            arguments = [*batch.arguments, "-Wno-everything", "-Werror=shadow", "-c", source]
             json.dump([{"directory": build_directory, "file": source, "arguments": arguments}], file)
         command = [CLANGD, f"--check={source}", "--check-locations=false", f"--compile-commands-dir={directory}"]
         ended = subprocess.run(command, capture_output=True, text=True, check=False, env=environment())

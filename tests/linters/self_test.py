@@ -27,10 +27,13 @@ EXEMPT = ("tests/old.py", "before/moved.sh", *COPIED)
 MESON = "project('lint', 'cpp')\nstatic_library('new', 'tests/new.cc', extra_files: 'tests/new_test.cc')\n"
 # Path: its text, and what the report about it contains; None: there must be no report.
 FILES = {
-    "tests/new.cc": ('#include "server/new.h"\n\nint* in_source = 0;\n', "modernize-use-nullptr"),
+    "tests/new.cc": ('#include "server/new.h"\n\n#include "server/shadow.h"\n\n'
+                     "int* in_source = 0;\n", "modernize-use-nullptr"),
     "tests/new_test.cc": ('#include <cstddef>\n\n#define TEST_CASE(name) void test()\n\nTEST_CASE("new") {\n'
                           "    int* in_test = 0;\n}\n", ":6: use nullptr"),
     "server/new.h": ("#pragma once\n\ninline int* in_header = 0;\n", "modernize-use-nullptr"),
+    "server/shadow.h": ("#pragma once\n\ninline int outer = 0;\n\ninline int hide(int outer) {\n    return outer;\n}\n",
+                        "shadows"),
     "server/forgotten.cc": ("int forgotten;\n", "not part of the build"),
     "server/crooked.h": ("int   crooked;\n", "clang-format"),
     "tests/new.py": ("import os\n", "F401"),
