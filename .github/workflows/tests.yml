@@ -18,12 +18,22 @@ jobs:
     runs-on: ubuntu-24.04
     # Some tests create namespaces; without privileges, they are skipped.
     container: {image: '${{ matrix.system }}', options: --privileged}
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare-tests
       - run: .ci/run --require-tools
+
+  small-units:
+    runs-on: ubuntu-24.04
+    container: 'debian:12'
+    timeout-minutes: 60
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare-tests
+      - run: deploy/install-packages build && tests/small_units build
 
   build:
     if: startsWith(github.ref, 'refs/tags/v')
@@ -45,7 +55,7 @@ jobs:
         with: {name: release, path: release, if-no-files-found: error}
 
   release:
-    needs: [tests, build]
+    needs: [tests, small-units, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
