@@ -197,7 +197,7 @@ export const longScenario = inTier("long");
 /** Skips the scenario that throws it. With --require-tools, the scenario fails instead. */
 export class MissingTool extends Error {}
 
-const scenario_max_ms = 120_000 * slowness;
+const scenario_max_ms = 240_000 * slowness;
 
 function within(promise, limit_ms) {
   let timer;

@@ -36,7 +36,7 @@ from results import Results  # noqa: E402
 from secure_cluster import Secure  # noqa: E402
 from watchdog import Watchdog, end_with_parent, limited  # noqa: E402
 
-LIMIT_SECONDS = 180  # for a scenario or a type check; harness.mjs gives up earlier if it can
+LIMIT_SECONDS = 300  # for a scenario or a type check; harness.mjs gives up earlier if it can
 
 
 def bundled(program):

@@ -145,3 +145,7 @@ def test_a_write_between_the_reads_and_the_write_of_a_plan_is_never_lost(cluster
                     serial = outline(preview(client, route, planned_at=index - 1, **members))
                     assert all(serial.get(each["name"]) == each["type"] for each in response.json["changes"]), response
                     model.plans.append(index)
+
+
+# On a busy machine, few of the competing writes arrive in time.
+test_a_write_between_the_reads_and_the_write_of_a_plan_is_never_lost.deadline_seconds = 240

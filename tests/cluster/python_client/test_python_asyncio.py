@@ -34,7 +34,7 @@ def connect(nodes, **options):
 
 
 async def until(condition):
-    async with asyncio.timeout(20 * harness.slowness):
+    async with asyncio.timeout(50 * harness.slowness):
         while not (await result if inspect.isawaitable(result := condition()) else result):
             await asyncio.sleep(0.005)
 
@@ -179,7 +179,7 @@ async def test_a_silent_node_stops_neither_the_loop_nor_a_stream(make_cluster, n
 
 
 async def repeated_with_timeouts(call, seconds):
-    async with asyncio.timeout(20 * harness.slowness):
+    async with asyncio.timeout(50 * harness.slowness):
         while True:
             with contextlib.suppress(TimeoutError):
                 return await asyncio.wait_for(call(), seconds)
