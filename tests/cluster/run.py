@@ -52,7 +52,7 @@ from results import Results  # noqa: E402
 from watchdog import Watchdog, end_with_parent  # noqa: E402
 
 OTHER_STORE = "other-store"  # the hyphen keeps it apart from the names of tests
-DEADLINE_SECONDS = 120  # only for tests that hang; one that computes shares a processor with the other lanes
+DEADLINE_SECONDS = 120  # ends a test that hangs; it is generous, because several tests share the processors
 CLEAN_UP_SECONDS = 30  # after a test's deadline, or as long again if that is shorter; then the watchdog kills it
 LANES = min(max(5, os.cpu_count()), 8)  # files at the same time: they wait more than they compute
 LONGEST = (  # begin first

@@ -147,7 +147,7 @@ def check_batch(batch, build_directory):
         with open(source, "w", encoding="utf-8") as file:
             file.writelines(line + "\n" for line, _, _ in lines)
         with open(os.path.join(directory, "compile_commands.json"), "w", encoding="utf-8") as file:
-            # Warnings are for the build, except the one that meson.build turns off for GCC.
+            # The build reports warnings, but with GCC it reports no shadowed names (see meson.build).
             arguments = [*batch.arguments, "-Wno-everything", "-Werror=shadow", "-c", source]
             json.dump([{"directory": build_directory, "file": source, "arguments": arguments}], file)
         command = [CLANGD, f"--check={source}", "--check-locations=false", f"--compile-commands-dir={directory}"]

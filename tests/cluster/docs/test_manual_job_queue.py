@@ -36,7 +36,8 @@ def check_workers(shell: SecureShell, language: str) -> None:
         expect(client.request("PUT", f"/v1/raw/?name=queue/{urllib.parse.quote(name)}", job.encode()), 201)
     before = client.put("app/db", "a setting").json["index"]
 
-    workers = [harness.in_background(lambda: shell.run(loop)) for _ in range(WORKERS)]
+    # The shell's workers start hundreds of programs.
+    workers = [harness.in_background(lambda: shell.run(loop, seconds=50)) for _ in range(WORKERS)]
     lines = sorted(line for finish in workers for line in finish().splitlines())
     assert shell.names("app/") == ["app/db"], "a worker has deleted the setting"
     assert shell.names("queue/") == []

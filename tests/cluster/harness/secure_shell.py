@@ -37,10 +37,10 @@ class SecureShell:
                 if process.poll() is None:
                     os.killpg(process.pid, signal.SIGKILL)
 
-    def run(self, script):
+    def run(self, script, seconds=10):
         """Returns what the script has printed. The script must succeed."""
         with self.started(script) as process:
-            output, _ = process.communicate(timeout=50 * harness.slowness)  # a script may start hundreds of programs
+            output, _ = process.communicate(timeout=seconds * harness.slowness)
         assert process.returncode == 0, f"{script}\n{output}"
         return output
 

@@ -33,8 +33,8 @@ def connect(nodes, **options):
     return cairn_client.connect_async(nodes if isinstance(nodes, str) else urls(nodes), **defaults | options)
 
 
-async def until(condition):
-    async with asyncio.timeout(50 * harness.slowness):
+async def until(condition, seconds=20):
+    async with asyncio.timeout(seconds * harness.slowness):
         while not (await result if inspect.isawaitable(result := condition()) else result):
             await asyncio.sleep(0.005)
 
@@ -179,7 +179,7 @@ async def test_a_silent_node_stops_neither_the_loop_nor_a_stream(make_cluster, n
 
 
 async def repeated_with_timeouts(call, seconds):
-    async with asyncio.timeout(50 * harness.slowness):
+    async with asyncio.timeout(20 * harness.slowness):
         while True:
             with contextlib.suppress(TimeoutError):
                 return await asyncio.wait_for(call(), seconds)
@@ -368,7 +368,7 @@ async def test_closing_releases_hundreds_of_locks_and_waiters(cluster, name):
     async with connect(cluster.nodes) as cairn:
         holders = [asyncio.create_task(hold(f"{name}/{number}")) for number in range(250)]
         waiters = [asyncio.create_task(hold(name)) for _ in range(150)]
-        await until(lambda: len(held) == 250 and queue.count() == 150)
+        await until(lambda: len(held) == 250 and queue.count() == 150, seconds=50)
         real_send, cairn._io.send = cairn._io.send, slow_send
         for task in holders:
             task.cancel()
