@@ -2,9 +2,13 @@
 # It installs nothing; deploy/install-packages does that. Source it after setting `root`.
 # shellcheck shell=bash
 
-# The conda environment lies outside the checkout, because its packages don't work in a path with spaces.
-read -r environment_checksum _ < <(cksum <"${root:?}/deploy/environment.yml")
-environment=${XDG_CACHE_HOME:-${HOME:-$root}/.cache}/cairn/environment-$environment_checksum
+# What comes from conda-forge lies outside the checkout, because its packages don't work in a path with spaces.
+# GCC and Node.js each have a prefix, so that the compiler never finds the OpenSSL and zlib that come with Node.js.
+cache=${XDG_CACHE_HOME:-${HOME:-${root:?}}/.cache}/cairn
+gcc_prefix=$cache/gcc-16
+node_prefix=$cache/node-26
+read -r environment_checksum _ < <(cksum <"$root/deploy/environment.yml")
+environment=$cache/environment-$environment_checksum
 
 has() {
     command -v "$1" >/dev/null
@@ -18,25 +22,54 @@ compiler_meets() {
         "${command[@]}" ${BOOST_ROOT:+"-I$BOOST_ROOT" "-I$BOOST_ROOT/include"} -std=c++23 -E -x c++ - >/dev/null 2>&1
 }
 
-# Prints $CXX, or else the first compiler in PATH that is recent enough. Fails if there is none.
-find_compiler() {
+is_recent_gcc() {
+    compiler_meets "$1" '!defined __clang__ && __GNUC__ >= 16 && _GLIBCXX_RELEASE >= 16' version
+}
+
+# Prints the command of GCC 16 or newer: $CXX, the first one in PATH, or the one in the cache. Fails if there is none.
+find_gcc() {
     local -a directories
     local directory path
-    if [ -n "${CXX:-}" ]; then
-        has "${CXX%% *}" && echo "$CXX"
+    if [ -n "${CXX:-}" ] && is_recent_gcc "$CXX"; then
+        echo "$CXX"
         return
     fi
     IFS=: read -ra directories <<<"$PATH"
     for directory in "${directories[@]}"; do
-        for path in "$directory"/{g++,g++-[1-9][0-9],clang++,clang++-[2-9][0-9]}; do
-            if [ -x "$path" ] && [ "$(command -v "${path##*/}")" -ef "$path" ] &&
-                compiler_meets "${path##*/}" '(__GNUC__ >= 16 || __clang_major__ >= 22) && _GLIBCXX_RELEASE >= 12' version; then
-                echo "${path##*/}"
+        for path in "$directory"/{g++,g++-[1-9][0-9]}; do
+            if [ -x "$path" ] && [ "$(command -v "${path##*/}")" -ef "$path" ] && is_recent_gcc "${path##*/}"; then
+                # Meson records this command, and ninja may later run without the cache in PATH.
+                [[ $path == "$cache"/* ]] && echo "$path" || echo "${path##*/}"
                 return
             fi
         done
     done
-    return 1
+    [ -f "$gcc_prefix/complete" ] && is_recent_gcc "$gcc_prefix/gcc-only/g++" && echo "$gcc_prefix/gcc-only/g++"
+}
+
+# Prints the arguments with which Clang and its tools use the C++ library of that GCC, one on each line.
+# They suit both compiling and linking. Fails if there is no such GCC.
+clang_arguments() {
+    local -a gcc
+    local library directory
+    read -ra gcc < <(find_gcc) && library=$("${gcc[@]}" -print-libgcc-file-name) || return 1
+    directory=$(readlink -f "${library%/*}")
+    # Assertions name their headers, and a release must not depend on where GCC is installed.
+    printf '%s\n' "--gcc-install-dir=$directory" "-fmacro-prefix-map=$directory=gcc"
+}
+
+# Prints the compiler's command: $CXX, or else GCC. Clang gets its arguments, unless $CXX already chooses a GCC for it.
+# Fails if the compiler or its C++ library is missing or too old.
+find_compiler() {
+    local compiler=${CXX:-} arguments
+    if [ -z "$compiler" ]; then
+        find_gcc
+        return
+    fi
+    if [[ $compiler == *clang++* && $compiler != *--gcc-* ]] && arguments=$(clang_arguments); then
+        compiler+=" ${arguments//$'\n'/ }"
+    fi
+    compiler_meets "$compiler" '(__GNUC__ >= 16 || __clang_major__ >= 22) && _GLIBCXX_RELEASE >= 16' version && echo "$compiler"
 }
 
 # Prints the first Python that has the modules of the quick tests. Fails if there is none.
