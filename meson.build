@@ -18,9 +18,16 @@ project(
 )
 
 compiler = meson.get_compiler('cpp')
-# Debian has no GCC 16, so a bare system and the packages for other architectures use Clang with Debian's libstdc++.
 if compiler.version().version_compare(compiler.get_id() == 'gcc' ? '<16' : '<22')
-  error('Cairn needs GCC 16 or Clang 22, or newer; found ' + compiler.get_id() + ' ' + compiler.version() + '. Set CXX.')
+  error('Cairn needs GCC 16 or Clang 22, or newer; found ' + compiler.get_id() + ' ' + compiler.version() + '. Use deploy/build.')
+endif
+libstdcxx_release = compiler.get_define('_GLIBCXX_RELEASE', prefix: '#include <version>')
+if libstdcxx_release == '' or libstdcxx_release.to_int() < 16
+  error(
+    'Cairn needs libstdc++ 16 or newer; this compiler uses '
+    + (libstdcxx_release == '' ? 'another C++ library' : 'libstdc++ ' + libstdcxx_release)
+    + '. Use deploy/build, or add --gcc-install-dir=DIR to CXX, with the directory of libgcc.a of GCC 16.',
+  )
 endif
 
 # The option cpp_std of Meson 1.0 ends at C++20.
@@ -112,6 +119,22 @@ foreach archive : ['protobuf', 'nghttp2', 'uring', 'yaml', 'z', 'cjose', 'jansso
 endforeach
 summary('Needs only glibc and OpenSSL', is_self_contained, bool_yn: true)
 
+# The loader may know only the system's older libstdc++. So each program contains GCC's runtime, or has its path.
+runtime_libraries = []
+runtime_paths = []
+foreach name : ['libstdc++.so', 'libgcc_s.so.1', 'libasan.so']
+  path = run_command(compiler.cmd_array(), '-print-file-name=' + name, check: true).stdout().strip()
+  if path != name
+    path = run_command('readlink', '-f', path, check: true).stdout().strip()
+    runtime_libraries += name == 'libasan.so' ? [] : [path]
+    runtime_paths += '-Wl,-rpath,' + import('fs').parent(path)
+  endif
+endforeach
+shared_cpp_runtime = declare_dependency(link_args: runtime_libraries + runtime_paths)
+# A library that tests preload must not export its copy.
+static_cpp_runtime = ['-static-libstdc++', '-static-libgcc', '-Wl,--exclude-libs,libstdc++.a']
+add_project_link_arguments(is_self_contained ? static_cpp_runtime : runtime_paths, language: 'cpp')
+
 protobuf = dependency('protobuf', static: is_self_contained, include_type: 'system')
 nghttp2 = dependency('libnghttp2', version: '>=1.52', static: is_self_contained, include_type: 'system')
 liburing = dependency('liburing', version: '>=2.1', static: is_self_contained, include_type: 'system')
@@ -127,9 +150,7 @@ else
   assert(compiler.has_header('jwt-cpp/jwt.h'), 'Neither cjose nor jwt-cpp was found; install one of them, with its headers.')
 endif
 spdlog = dependency('spdlog', include_type: 'system')
-cpp_runtime = declare_dependency()
 if is_self_contained
-  cpp_runtime = declare_dependency(link_args: ['-static-libstdc++', '-static-libgcc'])
   spdlog_headers = spdlog.partial_dependency(compile_args: true, includes: true)
   spdlog_library = static_library(
     'spdlog',

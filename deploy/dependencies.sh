@@ -51,9 +51,14 @@ find_gcc() {
 # They suit both compiling and linking. Fails if there is no such GCC.
 clang_arguments() {
     local -a gcc
-    local library directory
-    read -ra gcc < <(find_gcc) && library=$("${gcc[@]}" -print-libgcc-file-name) || return 1
-    directory=$(readlink -f "${library%/*}")
+    local library
+    read -ra gcc < <(find_gcc) && library=$("${gcc[@]}" -print-libgcc-file-name) && clang_arguments_for "${library%/*}"
+}
+
+# The same for the GCC whose libgcc.a is in this directory.
+clang_arguments_for() {
+    local directory
+    directory=$(readlink -f "$1") || return
     # Assertions name their headers, and a release must not depend on where GCC is installed.
     printf '%s\n' "--gcc-install-dir=$directory" "-fmacro-prefix-map=$directory=gcc"
 }
@@ -99,10 +104,31 @@ find_browser() {
     return 1
 }
 
+# Prints the program that installs packages of conda-forge. Fails if there is none.
+find_conda() {
+    command -v micromamba || command -v mamba || command -v conda || command -v "${HOME:-}/.local/bin/micromamba"
+}
+
+# Prints conda-forge's name for Linux on this processor, such as x86_64 or aarch64.
+conda_platform() {
+    echo "linux-${1/x86_64/64}"
+}
+
+# Prints the command line that installs micromamba where find_conda looks for it.
+micromamba_command() {
+    local sudo='' url=https://github.com/mamba-org/micromamba-releases/releases/latest/download
+    if ! has curl && has apt-get; then
+        [ "$(id -u)" -eq 0 ] || sudo='sudo '
+        printf %s "${sudo}apt-get update && ${sudo}apt-get install -y curl ca-certificates && "
+    fi
+    echo "curl -fsSL --create-dirs -o ~/.local/bin/micromamba $url/micromamba-$(conda_platform "$HOSTTYPE")" \
+        '&& chmod +x ~/.local/bin/micromamba'
+}
+
 # The following functions print a line for each thing that is missing or too old. meson.build has the same versions.
-missing_to_compile() {
-    local compiler program library header version
-    compiler=$(find_compiler) || echo "${CXX:+the compiler in CXX, }${CXX:-GCC 16 or Clang 22, or newer, with libstdc++ 12 or newer}"
+# This one needs no compiler.
+missing_tools_and_libraries() {
+    local program library version
     version=$(meson --version 2>/dev/null) && [[ $version != 0.* ]] || echo 'Meson 1.0 or newer'
     python3 -c 'import sys; sys.exit(sys.version_info < (3, 9))' >/dev/null 2>&1 || echo 'Python 3.9 or newer'
     for program in ninja pkg-config protoc; do
@@ -112,7 +138,15 @@ missing_to_compile() {
         zlib spdlog nlohmann_json CLI11; do
         pkg-config --exists "$library" 2>/dev/null || echo "the library $library, with its headers"
     done
-    compiler=${compiler:-c++}
+}
+
+missing_to_compile() {
+    local compiler header
+    missing_tools_and_libraries
+    if ! compiler=$(find_compiler); then
+        echo "${CXX:+the compiler in CXX, $CXX: it must be }GCC 16${CXX:+ or Clang 22} or newer, with libstdc++ 16"
+        return
+    fi
     compiler_meets "$compiler" 'BOOST_VERSION >= 108100' boost/version.hpp || echo 'the headers of Boost 1.81 or newer'
     for header in jemalloc/jemalloc.h toml++/toml.h doctest/doctest.h; do
         compiler_meets "$compiler" "__has_include(<$header>)" version || echo "the library ${header%/*}, with its headers"
@@ -130,17 +164,23 @@ missing_to_test() {
     done
 }
 
-# Without Node.js, Cairn is built without its dashboard.
 missing_for_dashboard() {
     local version
     version=$(node --version 2>/dev/null) && [[ $version =~ ^v([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 26 ] && has npm ||
         echo 'Node.js 26 or newer, with npm'
 }
 
-# Puts the conda environment into PATH, if deploy/install-packages has made it. The system's compiler and libraries come
-# first if they are complete, or if CXX names the compiler. Each side has its own C++ library, so the two can't be mixed.
+# Puts into PATH what deploy/install-packages has taken from conda-forge, as far as the system lacks it.
 use_environment() {
+    if [ -f "$gcc_prefix/complete" ] && [[ :$PATH: != *":$gcc_prefix/gcc-only:"* ]] &&
+        [ "$(CXX='' find_gcc)" = "$gcc_prefix/gcc-only/g++" ]; then
+        PATH=$gcc_prefix/gcc-only:$PATH
+    fi
+    if [ -f "$node_prefix/complete" ] && [ -n "$(missing_for_dashboard)" ]; then
+        PATH=$node_prefix/node-only:$PATH
+    fi
     [ -f "$environment/complete" ] && [[ :$PATH: != *":$environment/bin:"* ]] || return 0
+    # The environment's libraries work only with its own compiler. The system's come first if they are complete.
     if [ -z "${CXX:-}" ] && [ -n "$(missing_to_compile)" ]; then
         PATH=$environment/bin:$PATH
         unset PKG_CONFIG_PATH BOOST_ROOT

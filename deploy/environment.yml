@@ -6,7 +6,7 @@ channels:
   - nodefaults
 dependencies:
   # The build. The versions are those that Cairn was tested with.
-  - clangxx=23
+  - gxx=16
   - libboost-headers=1.91
   - libprotobuf=7.35
   - openssl=3
@@ -21,7 +21,6 @@ dependencies:
   - liburing
   - yaml
   - zlib
-  - lld
   - meson
   - ninja
   - pkg-config

@@ -471,6 +471,6 @@ executable(
   'program/main.cc',
   is_self_contained ? ['program/old_glibc.cc'] : [],
   link_whole: fast_libraries,
-  dependencies: [jemalloc, cpp_runtime, server],
+  dependencies: [jemalloc, server],
   install: true,
 )

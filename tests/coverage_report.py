@@ -13,7 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 
 
 def tool(name):
-    return shutil.which(f"{name}-19") or shutil.which(name) or sys.exit(f"coverage: {name} was not found; install LLVM")
+    return shutil.which(f"{name}-22") or shutil.which(name) or sys.exit(f"coverage: {name} was not found; install LLVM")
 
 
 def folder_of(path):

@@ -1,5 +1,11 @@
 # The dashboard and the JavaScript client as a source for the server. Its packages come by npm at build time (server/dashboard/bundle).
-dashboard_option = get_option('dashboard')
+without_dashboard = get_option('dashboard').disabled()
+if not without_dashboard and not find_program('node', version: '>=26', native: true, required: false).found()
+  error(
+    'The dashboard needs Node.js 26 or newer. Run deploy/install-packages build and then deploy/build, '
+    + 'or leave out the dashboard with -Ddashboard=disabled.',
+  )
+endif
 dashboard_inputs = files(
   'bundle',
   'build.mjs',
@@ -22,6 +28,5 @@ dashboard_source = custom_target(
     '--output', '@OUTPUT@',
     '--depfile', '@DEPFILE@',
   ]
-  + (dashboard_option.enabled() ? ['--required'] : [])
-  + (dashboard_option.disabled() ? ['--without'] : []),
+  + (without_dashboard ? ['--without'] : []),
 )

@@ -1,5 +1,6 @@
 // Replaces the two functions that would keep a release from running with glibc 2.34, as in RHEL 9.
-// Only a program with its own copy of the C++ runtime links this file.
+// The C++ runtime calls them if GCC was built for a newer glibc, which that of conda-forge was not.
+// Only a program with its own copy of the runtime links this file.
 
 #include <cstddef>
 #include <cstdint>

@@ -162,7 +162,8 @@ if get_option('b_sanitize') == 'none'
       cpp_args: fuzz_compile_arguments,
       link_args: ['-fsanitize=fuzzer,address,undefined'],
       link_with: libraries,
-      dependencies: fuzz_dependencies,
+      # AddressSanitizer can intercept exceptions only in a shared C++ runtime.
+      dependencies: [fuzz_dependencies, shared_cpp_runtime],
       override_options: fuzz_override,
       build_by_default: false,
     )

@@ -20,7 +20,7 @@ test isn't counted as found: a fault that doesn't fit, doesn't compile, or a pro
 --sim-seconds  when it begins no other seed (180)
 --test-seconds how long one test program may take (240)
 --resume       takes over from DIR what an earlier run has found, for faults and files that are the same
-CXX            the compiler: that of `build`, or clang++-22, through ccache if there is one, unless this says another
+CXX            the compiler: that of `build`, or GCC 16, through ccache if there is one, unless this says another
 
 Ends with a line "N passed, N failed"; a fault that was found has passed.
 """
@@ -155,16 +155,20 @@ def listed_files():
 
 def compiler():
     """The compiler and the linker of Meson's environment."""
-    chosen = os.environ.get("CXX")
+    chosen = os.environ.get("CXX", "")
     if not chosen:
-        chosen = "clang++-22"
         try:
             with open(os.path.join(ROOT, "build", "meson-info", "intro-compilers.json"), encoding="utf-8") as file:
                 chosen = " ".join(json.load(file)["host"]["cpp"]["exelist"])
         except (OSError, ValueError, KeyError):
             pass
-        if "ccache" not in chosen and shutil.which("ccache"):
-            chosen = "ccache " + chosen
+    found = subprocess.run(["bash", "-c", 'root=$0; source "$root/deploy/dependencies.sh"; find_compiler', ROOT],
+                           env={**os.environ, "CXX": chosen}, stdout=subprocess.PIPE, text=True, check=False)
+    if found.returncode != 0:
+        raise Problem(f"{chosen or 'GCC 16'} is missing or too old; run deploy/install-packages test")
+    chosen = found.stdout.strip()
+    if not os.environ.get("CXX") and "ccache" not in chosen and shutil.which("ccache"):
+        chosen = "ccache " + chosen
     environment = {**os.environ, "CXX": chosen}
     if "clang" in chosen and "CXX_LD" not in environment and shutil.which("ld.lld-22"):
         environment["CXX_LD"] = "lld-22"

@@ -142,8 +142,8 @@ Awaitable<HttpResponse> get_dashboard_file(ApiRequest& request) {
 
 Awaitable<HttpResponse> get_javascript_client(ApiRequest& request) {
     co_return file_or_problem(request, client_file,
-                              "This node was built without the JavaScript client. Install Node.js "
-                              "and npm, then build Cairn again.");
+                              "This node was built without the JavaScript client. Build Cairn "
+                              "again with -Ddashboard=enabled.");
 }
 
 }  // namespace

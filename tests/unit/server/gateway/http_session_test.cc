@@ -538,11 +538,7 @@ TEST_CASE("gateway: a host name will do to listen on") {
 }
 
 // UBSan checks objects through a pipe, and takes a lack of descriptors for a bad object.
-#if defined(__has_feature)
 constexpr bool is_sanitized = __has_feature(undefined_behavior_sanitizer);
-#else
-constexpr bool is_sanitized = false;
-#endif
 
 TEST_CASE("gateway: a lack of file descriptors is waited out" * doctest::skip(is_sanitized)) {
     GatewayFixture fixture;
