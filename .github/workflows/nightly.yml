@@ -61,19 +61,21 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # it builds an earlier commit
-      - run: git config --global --add safe.directory "$PWD"
-      - run: deploy/install-packages test && deploy/build -- server/cairn
+      - uses: ./.github/actions/prepare-tests
+      # Clang, as for the release that it is compared with.
+      - run: deploy/install-packages test && CXX=clang++-22 deploy/build -- server/cairn
       - run: tests/bench/against b0acf36 --binary build/server/cairn --no-install
 
-  gcc:
+  clang:
+    name: with the compiler of the release files
     runs-on: ubuntu-24.04
-    container: 'gcc:16'
+    container: {image: 'debian:12', options: --privileged}
     timeout-minutes: 60
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare-tests
-      - run: CXX=g++ tests/run --require-tools --cluster
+      - run: deploy/install-packages test && CXX=clang++-22 tests/run --require-tools --cluster
 
   without-root:
     name: without apt and root, ${{ matrix.versions }} packages
@@ -107,5 +109,5 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v5
-      - run: git config --global --add safe.directory "$PWD"
+      - uses: ./.github/actions/prepare-tests
       - run: tests/run --nightly memory

@@ -25,16 +25,6 @@ jobs:
       - uses: ./.github/actions/prepare-tests
       - run: .ci/run --require-tools
 
-  small-units:
-    runs-on: ubuntu-24.04
-    container: 'debian:12'
-    timeout-minutes: 60
-    steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v5
-      - uses: ./.github/actions/prepare-tests
-      - run: deploy/install-packages build && tests/small_units build
-
   build:
     if: startsWith(github.ref, 'refs/tags/v')
     runs-on: ubuntu-24.04
@@ -54,8 +44,25 @@ jobs:
       - uses: actions/upload-artifact@v6
         with: {name: release, path: release, if-no-files-found: error}
 
+  test-files:
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    container: {image: 'debian:12', options: --privileged}
+    timeout-minutes: 30
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare-tests
+      - uses: actions/download-artifact@v7
+        with: {name: release, path: release}
+      - run: tests/release_files release --require-tools
+
   release:
-    needs: [tests, small-units, build]
+    needs: [tests, test-files]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
