@@ -105,7 +105,7 @@ def test_http_details(cluster, name):
 
 def follow_locally(cluster, directory, pages, **variables):
     """The directory is like the repository after deploy/up, but the nodes have other ports. Nothing else is adapted."""
-    if pages != [manual.README]:  # a machine without Node.js builds no client, and must still pass the README
+    if pages != [manual.README]:  # the README needs no client, which -Ddashboard=disabled leaves out
         served = cluster.nodes[0].client().request("GET", "/cairn.js")
         if served.status == 404:
             raise unittest.SkipTest("the program was built without its dashboard")
