@@ -25,7 +25,7 @@ DEBIAN = {"ninja": RECORD, "pkg-config": "", "protoc": "", "curl": "", "jq": "",
 TOOLS = {**DEBIAN, **TOOLCHAIN}
 # Each installs the tools that wait for it in $HOME.
 APT = {"dpkg-query": "", "apt-get": f'{RECORD}cp "$HOME"/debian/* "${{0%/*}}"'}
-CONDA = f'{RECORD}while [ "$1" != --prefix ]; do shift; done; mkdir "$2" && cp -r "$HOME/conda-forge" "$2/bin"'
+CONDA = f'{RECORD}while [ "$1" != --prefix ]; do shift; done; cp -r "$HOME/conda-forge" "$2"'
 
 
 def write_programs(folder, programs):
@@ -43,7 +43,8 @@ class Machine:
         self.home, self.path = directory, path_with(directory, *BASE_PROGRAMS)
         write_programs(self.path, {"id": f"echo {user_id}", **programs})
         write_programs(os.path.join(directory, "debian"), DEBIAN)
-        write_programs(os.path.join(directory, "conda-forge"), {**TOOLS, "any-conda-linux-gnu-g++": RECORD + GCC})
+        write_programs(os.path.join(directory, "conda-forge/bin"), {**TOOLS, "any-conda-linux-gnu-g++": RECORD + GCC})
+        write_programs(os.path.join(directory, "conda-forge/lib/gcc/any/16"), {"specs": "%{!static:-rpath /lib} %{kept}"})
         os.symlink(shutil.which("env"), os.path.join(self.path, "env"))
 
     def run(self, script, *arguments, status=0, **variables):
@@ -79,6 +80,7 @@ def test_debian_gets_only_gcc_and_node_from_conda(directory):
     gcc, node = re.findall("micromamba create .*", calls)
     assert re.search(r" --no-deps .* gxx_impl_linux-\w+=16 ", gcc) and node.endswith(" nodejs=26"), calls
     assert machine.origins("g++", "node", "npm", "pkg-config") == ["gcc", "node", "node", "system"]
+    assert pathlib.Path(directory, ".cache/cairn/gcc-16/lib/gcc/any/16/specs").read_text().endswith("\n %{kept}\n")
     text, calls = machine.run("install-packages", "build")
     assert text == "" and "create" not in calls and "apt-get" not in calls, (text, calls)
     _, calls = machine.build()
