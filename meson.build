@@ -130,7 +130,7 @@ foreach name : ['libstdc++.so', 'libgcc_s.so.1', 'libasan.so']
     runtime_paths += '-Wl,-rpath,' + import('fs').parent(path)
   endif
 endforeach
-shared_cpp_runtime = declare_dependency(link_args: runtime_libraries + runtime_paths)
+shared_cpp_runtime = declare_dependency(link_args: ['-nostdlib++'] + runtime_libraries + runtime_paths)
 # A library that tests preload must not export its copy.
 static_cpp_runtime = ['-static-libstdc++', '-static-libgcc', '-Wl,--exclude-libs,libstdc++.a']
 add_project_link_arguments(is_self_contained ? static_cpp_runtime : runtime_paths, language: 'cpp')

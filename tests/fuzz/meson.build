@@ -160,7 +160,7 @@ if get_option('b_sanitize') == 'none'
       include_directories: root_include,
       implicit_include_directories: false,
       cpp_args: fuzz_compile_arguments,
-      link_args: ['-fsanitize=fuzzer,address,undefined'],
+      link_args: ['-fsanitize=fuzzer,address,undefined', '-Wno-unused-command-line-argument'],
       link_with: libraries,
       # AddressSanitizer can intercept exceptions only in a shared C++ runtime.
       dependencies: [fuzz_dependencies, shared_cpp_runtime],
