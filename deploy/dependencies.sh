@@ -172,6 +172,11 @@ missing_for_dashboard() {
 
 # Puts into PATH what deploy/install-packages has taken from conda-forge, as far as the system lacks it.
 use_environment() {
+    local certificates
+    # Node.js ignores the system's CAs, which npm needs behind a company's proxy.
+    for certificates in /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt; do
+        [ ! -r "$certificates" ] || export NODE_EXTRA_CA_CERTS=${NODE_EXTRA_CA_CERTS:-$certificates}
+    done
     if [ -f "$gcc_prefix/complete" ] && [[ :$PATH: != *":$gcc_prefix/gcc-only:"* ]] &&
         [ "$(CXX='' find_gcc)" = "$gcc_prefix/gcc-only/g++" ]; then
         PATH=$gcc_prefix/gcc-only:$PATH
