@@ -331,6 +331,7 @@ shared_library('odd_statvfs', 'support/odd_statvfs.cc')
 shared_library('slow_sync', 'bench/slow_sync.cc', build_by_default: false)
 
 subdir('checker')
+subdir('scripts')
 subdir('sim')
 subdir('fuzz')
 

@@ -93,6 +93,8 @@ class Part:
 def parts_of(test, filter_text, with_long):
     command = list(test["cmd"])
     if not is_doctest(command[0]):
+        if command[0].endswith(".py"):  # this Python has the modules that tests need
+            command.insert(0, sys.executable)
         return [Part(test, command, test["name"])] if filter_text in test["name"] else []
     command += ["--no-version=true", "--no-intro=true", "--no-colors=true"]
     all_cases = count_cases([*command, "--no-skip"] if filter_text else command)

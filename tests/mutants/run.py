@@ -48,6 +48,7 @@ PROGRAMS = {  # check: the program
     "core_tests": "tests/core_tests",
     "raft_io_tests": "tests/raft_io_tests",
     "node_tests": "tests/node_tests",
+    "script_tests": "tests/scripts/script_tests",
     "checker_tests": "tests/checker/checker_tests",
     "sim_tests": "tests/sim/sim_tests",
     "backup_sim_tests": "tests/sim/backup_sim_tests",
