@@ -6,6 +6,7 @@
 PROGRAM is script_tests. It runs the scripts that spell out a request once more, and records the exchanges.
 """
 import base64
+import itertools
 import json
 import pathlib
 import re
@@ -19,18 +20,34 @@ sys.path.insert(0, str(HERE.parent / "cluster" / "harness"))
 import contract  # noqa: E402
 from client import Response  # noqa: E402
 
-REQUEST = re.compile(rb"^(\w+ = )?([A-Z]+|start|pages|steps) ", re.MULTILINE)
+LARGE_BYTES = 16_000
+REQUEST = re.compile(rb"^(\w+ = )?([A-Z]+|start|apply|pages|steps|changes) ", re.MULTILINE)
 
 
-def body_of(message):
-    return message["body"].encode() if "body" in message else base64.b64decode(message["body_base64"])
+def shortened(part):
+    """Checking thousands of similar elements would take as long as the scripts do."""
+    if isinstance(part, list):
+        return [shortened(element) for element in part[:20] + part[20:][-20:]]
+    if isinstance(part, dict):
+        return {key: shortened(member) for key, member in itertools.islice(part.items(), 100)}
+    return part
+
+
+def body_of(message, is_valid=True):
+    if "body" not in message:
+        return base64.b64decode(message["body_base64"])
+    body = message["body"]
+    if is_valid and len(body) > LARGE_BYTES and message["headers"].get("Content-Type", "").endswith("json"):
+        body = json.dumps(shortened(json.loads(body)))
+    return body.encode()
 
 
 def contradictions(document, lines):
     for exchange in map(json.loads, lines):
         request, response = exchange["request"], exchange["response"]
         try:
-            document.check_exchange(exchange["method"], exchange["target"], request["headers"], body_of(request),
+            document.check_exchange(exchange["method"], exchange["target"], request["headers"],
+                                    body_of(request, is_valid=exchange["status"] < 300),
                                     Response(exchange["status"], response["headers"], body_of(response)))
         except contract.Contradiction as contradiction:
             yield f"{exchange['script']}: {contradiction}"

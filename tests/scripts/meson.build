@@ -1,6 +1,6 @@
 # The runner finds the scripts when it starts, so a new script needs no entry here.
-script_tests = executable(
-  'script_tests',
+script_runner = static_library(
+  'script_runner',
   files(
     '../support/memory_file_system.cc',
     'runner/command_run.cc',
@@ -10,6 +10,7 @@ script_tests = executable(
     'runner/json_view.cc',
     'runner/main.cc',
     'runner/notation.cc',
+    'runner/plan_commands.cc',
     'runner/request_commands.cc',
     'runner/sandbox.cc',
     'runner/script_file.cc',
@@ -18,11 +19,16 @@ script_tests = executable(
     'runner/virtual_time.cc',
   ),
   cpp_args: '-DSCRIPTS_DIRECTORY="@0@"'.format(meson.current_source_dir()),
-  # See runner/virtual_time.cc.
-  link_args: '-Wl,--wrap=clock_gettime',
   implicit_include_directories: false,
   dependencies: [server, doctest],
   override_options: ['optimization=0', 'unity_size=64'],
+)
+# The linker keeps the first copy of each template. With the runner's unoptimized ones, scripts take three times as long.
+script_tests = executable(
+  'script_tests',
+  dependencies: [server.as_link_whole(), declare_dependency(link_whole: script_runner)],
+  # See runner/virtual_time.cc.
+  link_args: '-Wl,--wrap=clock_gettime',
 )
 test('script_tests', script_tests, suite: 'quick', timeout: 300)
 test(

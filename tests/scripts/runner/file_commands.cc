@@ -98,9 +98,7 @@ Lines run_audit(ScriptState& state, const Invocation& call) {
     Lines lines;
     for (const std::string& line :
          split_lines(bytes.substr(state.shown_audit_bytes, end - state.shown_audit_bytes))) {
-        Json json = selected(client::parse_json(line), call.words);
-        json.erase("remote");  // the command line's port differs between runs
-        const Lines view = block_view("-", json);
+        const Lines view = block_view("-", selected(client::parse_json(line), call.words));
         lines.insert(lines.end(), view.begin(), view.end());
     }
     state.shown_audit_bytes = end;

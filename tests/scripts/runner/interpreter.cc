@@ -28,7 +28,8 @@ std::string_view first_token_in(std::string_view text) {
 }
 
 const ScriptCommand& find_script_command(const std::string& name) {
-    for (const auto table : {request_commands(), setup_commands(), file_commands()}) {
+    for (const auto table :
+         {request_commands(), plan_commands(), setup_commands(), file_commands()}) {
         for (const ScriptCommand& command : table) {
             if (command.name == name) {
                 return command;
@@ -130,7 +131,7 @@ Request ScriptState::completed(Request request) const {
 
 Response ScriptState::send(Request request) {
     Response response = Exchange(node(), completed(std::move(request))).finish();
-    last = client::parse_json(response.body);
+    set_last(response.body);
     return response;
 }
 
@@ -138,13 +139,33 @@ Response ScriptState::send(std::string method, std::string target, const Json& b
     return send({{{}, body.is_null() ? "" : body.dump()}, std::move(method), std::move(target)});
 }
 
+void ScriptState::set_last(std::string_view json) {
+    last = client::parse_json(json);
+    const std::string id = client::string_of(last, "id");
+    if (const std::string secret = client::string_of(last, "token");
+        !id.empty() && !secret.empty()) {
+        tokens_by_id_[id] = secret;
+    }
+}
+
+std::string ScriptState::mask_of(std::string_view secret) const {
+    for (const auto& [name, value] : variables) {
+        if (value == secret) {
+            return "$" + name;
+        }
+    }
+    return "$TOKEN";
+}
+
 std::string ScriptState::masked(std::string text) const {
     for (std::string found(first_token_in(text)); !found.empty(); found = first_token_in(text)) {
-        std::string mask = "$TOKEN";
-        for (const auto& [name, value] : variables) {
-            mask = value == found ? "$" + name : mask;
-        }
-        text = replaced(std::move(text), found, mask);
+        text = replaced(std::move(text), found, mask_of(found));
+    }
+    for (const auto& [id, secret] : tokens_by_id_) {
+        const std::string mask = mask_of(secret) + "_id";
+        // A member has quotes if its id happens to look like a number.
+        text = replaced(std::move(text), "=\"" + id + "\"", "=" + mask);
+        text = replaced(std::move(text), id, mask);
     }
     text = replaced(std::move(text), sandbox.root() + "/work", "$dir");
     text = replaced(std::move(text), sandbox.root(), "$dir/..");

@@ -57,7 +57,9 @@ class ScriptState {
     // The same for a shorthand. `body` is null if there is none.
     Response send(std::string method, std::string target, const Json& body = {});
 
-    // Replaces what differs between runs: tokens, the port and the directory.
+    // Sets `last`. If that describes a new token, masked() knows the token's id from then on.
+    void set_last(std::string_view json);
+    // Replaces what differs between runs: tokens, their ids, the port and the directory.
     std::string masked(std::string text) const;
 
     Sandbox sandbox;
@@ -70,6 +72,9 @@ class ScriptState {
     std::size_t shown_audit_bytes = 0;
 
  private:
+    std::string mask_of(std::string_view secret) const;
+
+    std::map<std::string, std::string> tokens_by_id_;
     ScopedEnvironment scoped_environment_{sandbox.environment()};
     std::unique_ptr<ScriptNode> node_;
 
@@ -90,6 +95,7 @@ struct ScriptCommand {
 inline constexpr std::size_t any_number = SIZE_MAX;
 
 std::span<const ScriptCommand> request_commands();
+std::span<const ScriptCommand> plan_commands();
 std::span<const ScriptCommand> setup_commands();
 std::span<const ScriptCommand> file_commands();
 

@@ -1,5 +1,4 @@
 // The commands that send HTTP requests.
-#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -65,7 +64,7 @@ Lines run_poll(ScriptState& state, const Invocation& call) {
 Lines run_finish(ScriptState& state, const Invocation& call) {
     StartedRequest& started = started_request(state, call);
     const Response response = started.exchange.finish();
-    state.last = client::parse_json(response.body);
+    state.set_last(response.body);
     Lines lines = response_view(response, state.last, started.selection);
     state.started.erase(call.words[0]);
     return lines;
@@ -129,30 +128,57 @@ std::string listed_line(const Json& value, const std::vector<std::string>& paths
            (rest.empty() ? "" : "  " + inline_view(rest));
 }
 
-Lines run_list(ScriptState& state, const Invocation& call) {
-    const std::string prefix = call.words.empty() ? "" : call.words[0];
-    const std::vector<std::string> paths(call.words.begin() + (call.words.empty() ? 0 : 1),
-                                         call.words.end());
-    if (!std::ranges::all_of(paths,
-                             [](const std::string& path) { return path.starts_with('.'); })) {
-        throw ScriptError("list takes one prefix, and then selectors such as .index");
+// One line for each element of the list `member` on all pages. The words after the first are
+// selectors, or more parameters for the query.
+Lines read_list(ScriptState& state, const Invocation& call, std::string target, const char* member,
+                std::string (*line_of)(const Json&, const std::vector<std::string>& paths)) {
+    std::vector<std::string> paths;
+    for (std::size_t at = 1; at < call.words.size(); ++at) {
+        const std::string& word = call.words[at];
+        if (word.starts_with('.')) {
+            paths.push_back(word);
+        } else if (word.contains('=')) {
+            target += "&" + word;
+        } else {
+            throw ScriptError("\"" + word + "\" is neither .member nor parameter=value");
+        }
     }
-    const std::string target = "/v1/values?limit=1000&prefix=" + for_query(prefix) +
-                               (paths.empty() ? "" : "&details=true");
     Lines lines;
     std::optional<std::string> next;
     do {
         const Response response =
-            state.send("GET", target + (next ? "&after=" + for_query(*next) : ""));
+            state.send("GET", target + "&limit=1000" + (next ? "&after=" + for_query(*next) : ""));
         if (response.status != 200) {
             return response_view(response, state.last, {});
         }
-        for (const Json& value : state.last.at("values")) {
-            lines.push_back(listed_line(value, paths));
+        for (const Json& element : state.last.at(member)) {
+            lines.push_back(line_of(element, paths));
         }
         next = client::bytes_of(state.last, "next");
     } while (next);
     return lines.empty() ? Lines{"(none)"} : lines;
+}
+
+Lines run_list(ScriptState& state, const Invocation& call) {
+    const bool selects = call.words.size() > 1 && call.words.back().starts_with('.');
+    return read_list(state, call,
+                     "/v1/values?prefix=" + for_query(call.words.empty() ? "" : call.words[0]) +
+                         (selects ? "&details=true" : ""),
+                     "values", listed_line);
+}
+
+std::string change_line(const Json& change, const std::vector<std::string>& paths) {
+    const Json rest = selected(change, paths.empty() ? std::vector<std::string>{"."} : paths);
+    return client::string_of(change, "type") + " " + quoted_if_needed(client::name_of(change)) +
+           (rest.empty() ? "" : "  " + inline_view(rest));
+}
+
+Lines run_changes(ScriptState& state, const Invocation& call) {
+    const std::uint64_t index = std::stoull(call.words[0]);
+    return read_list(
+        state, call,
+        "/v1/changes?since=" + std::to_string(index - 1) + "&until=" + std::to_string(index),
+        "changes", change_line);
 }
 
 Lines run_token(ScriptState& state, const Invocation& call) {
@@ -175,6 +201,7 @@ Lines run_token(ScriptState& state, const Invocation& call) {
         throw ScriptError("the node refuses the token: " + response.body);
     }
     state.variables[call.words[0]] = text_at(state.last, ".token");
+    state.variables[call.words[0] + "_id"] = text_at(state.last, ".id");
     if (state.first_token.empty()) {
         state.token = state.first_token = state.variables[call.words[0]];
     }
@@ -224,6 +251,7 @@ std::span<const ScriptCommand> request_commands() {
         {"disconnect", 1, 1, words, run_disconnect},
         {"put", 1, any_number, json_or_input, run_put},
         {"list", 0, any_number, words, run_list},
+        {"changes", 1, any_number, words, run_changes},
         {"token", 1, any_number, json_or_input, run_token},
     });
     return commands;

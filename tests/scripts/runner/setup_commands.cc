@@ -104,7 +104,7 @@ Lines run_cairn(ScriptState& state, const Invocation& call) {
         in_path ? read_bytes(state.sandbox.path_of(*in_path)) : call.input.value_or(""));
     check_for_tokens(run.err, "the errors of the command");
     const Lines printed = split_lines(run.out);
-    state.last = client::parse_json(printed.empty() ? "" : printed.back());
+    state.set_last(printed.empty() ? "" : printed.back());
     Lines lines;
     if (out_path) {
         write_bytes(state.sandbox.path_of(*out_path), run.out);
