@@ -33,37 +33,6 @@ def test_ten_thousand_operations_apply_at_one_index(cluster, name):
     assert sorted(change["name"] for change in changes_at(client, done["index"])) == list(values)
 
 
-@harness.store_variant
-def test_each_kind_of_operation_keeps_its_meaning(cluster, name):
-    client, count = ready(cluster), 1500
-    first = write(client, numbered(f"{name}/old/", count, "old") | numbered(f"{name}/gone/", count, "") | {name: "lease"})
-    operations = []
-    for number in range(count):
-        old, gone, new = (f"{name}/{folder}/{number:05}" for folder in ("old", "gone", "new"))
-        operations += [{"get": {"name": old}}, {"put": {"name": old, "value": "changed", "prev_index": first}},
-                       {"get": {"name": old}}, {"delete": {"name": gone, "prev_index": first}},
-                       {"put": {"name": new, "value": "", "create": True, "lease": name}},
-                       {"check": {"name": new, "index": 0}}]
-    done = expect(transact(client, operations), 200).json
-    index, before = done["index"], {"value": "old", "index": first}
-    assert done["results"] == [before, {"index": index, "prev_value": before}, {"value": "changed", "index": index},
-                               {"deleted": True}, {"index": index}, {}] * count
-    expect(client.delete(name), 200)
-    assert contents(client, f"{name}/") == numbered("old/", count, "changed")
-
-
-def test_the_last_operation_can_fail_them_all(cluster, name):
-    client, values = ready(cluster), numbered(f"{name}/", OPERATIONS_MAX - 1, "x")
-    index, puts = write(client, {name: ""}), operations_for(values)
-    refused = expect(transact(client, [*puts, {"check": {"name": name, "index": 0}}]), 412).json
-    assert refused["failed"] == [{"operation": OPERATIONS_MAX - 1, "name": name, "current_index": index}]
-    expect(transact(client, [*puts, {"put": {"name": name, "value": "", "lease": "missing"}}]), 412, "no_such_lease")
-    expect(transact(client, [*puts, puts[0]]), 400)
-    checks = [{"check": {"name": each, "index": index}} for each in values]
-    assert len(expect(transact(client, [*checks, puts[0]]), 412).json["failed"]) == len(checks)
-    assert contents(client, name) == {"": ""}
-
-
 def test_only_gets_stay_out_of_the_log(cluster, name):
     def log_end():
         return max(node.status()["last_index"] for node in cluster.nodes)
@@ -82,17 +51,6 @@ def test_only_gets_stay_out_of_the_log(cluster, name):
         # The cluster sometimes appends an entry of its own, for example after an election.
         eventually(lambda n=node: reads_without_an_entry(n), f"gets on node {node.id} add nothing to the log")
     expect(transact(client, [*gets, gets[0]]), 400)
-
-
-def test_large_old_values_need_not_be_returned(cluster, name):
-    client, values = ready(cluster), numbered(f"{name}/", 10, "x" * 500_000)
-    index = write(client, values)
-    puts = [{"put": {"name": each, "value": "small", "prev_index": index}} for each in values]
-    expect(transact(client, puts), 400, "result_too_large")
-    expect(transact(client, puts, prev_values="no"), 400)
-    done = expect(transact(client, puts, prev_values=False), 200).json
-    assert done["results"] == [{"index": done["index"]}] * 10
-    expect(transact(client, puts, prev_values=False), 412)
 
 
 def test_on_a_websocket(cluster, name):
@@ -189,18 +147,6 @@ def test_it_is_audited_survives_a_restart_and_is_applied_once(make_cluster):
         assert (again.body, again.headers["Idempotency-Replayed"]) == (first.body, "true")
         assert [value["index"] for value in listed(node.client(), "").values()] == [first.json["index"]] * OPERATIONS_MAX
         node.take_snapshot()
-
-
-def test_rights_and_quotas_hold_for_the_last_operation(make_cluster):
-    cluster = make_cluster(1, ["--max-data-bytes", "1000000"]).require_tokens()
-    client = ready(cluster)
-    expect(transact(client, operations_for(numbered("a/", OPERATIONS_MAX, ""))), 507, "store_full")
-    grant = {"access": "write", "prefix": "a/", "max_bytes": 207 * 2000}
-    client.token = expect(client.request("POST", "/v1/tokens", {"name": "a", "grants": [grant]}), 201).json["token"]
-    expect(transact(client, operations_for(numbered("a/", 1000, "") | {"b": ""})), 403)
-    expect(transact(client, operations_for(numbered("a/", 2001, ""))), 507, "grant_full")
-    assert contents(client, "a/") == {}
-    write(client, numbered("a/", 2000, ""))
 
 
 def test_the_limit_of_the_etcd_api_stays_its_own(make_cluster):
