@@ -8,6 +8,7 @@
 
 #include <doctest/doctest.h>
 
+#include "raft/disk/wal_format.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/wal_model.h"
 

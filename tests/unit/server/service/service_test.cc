@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "server/base/duration.h"
 #include "server/service/value_calls.h"
 #include "tests/unit/server/support/websocket_testing.h"
 
