@@ -1,203 +1,166 @@
-"""Runs the checks of .clang-tidy on C++ files, with the compile commands of a build directory.
+"""Runs the checks of .clang-tidy and of tests/linters/plugin on C++ files. Paths are absolute.
 
-clangd runs the checks, because it looks only at the file itself: clang-tidy also walks through all headers of Boost and
-protobuf, which takes four times as long. Reading those headers still takes most of the time. So many files of a library
-are checked as one file, which also contains the headers that are to be checked. Paths are absolute.
+Parsing takes most of the time. So each library is parsed once, as one file, and the plugin skips the functions of all
+files that aren't being checked.
 """
 import concurrent.futures
 import ctypes.util
-import dataclasses
+import fcntl
 import functools
 import hashlib
-import json
 import os
 import re
-import shutil
 import subprocess
 import tempfile
 
 import join_tests
+from linters.units import ROOT, Unit, divide, included, text_of, units_of_build
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-CLANGD = "clangd-22"
-INCLUDE = re.compile(r'^#include "(.+)"', re.MULTILINE)
-PROBLEM = re.compile(r"^E\[[\d:.]+\] (\[[\w.-]+\]) Line (\d+): (.*)$", re.MULTILINE)
-FILES_MAX = 48  # up to which small units are joined, so that a large library still uses several cores
+TOOLS = CLANG_TIDY, COMPILER, LLVM_CONFIG = "clang-tidy-22", "clang++-22", "llvm-config-22"
+PLUGIN = os.path.join(ROOT, "tests", "linters", "plugin", "plugin.cc")
+CONFIGURATION = os.path.join(ROOT, ".clang-tidy")
+PROBLEM = re.compile(r"^(?:(.+?):(\d+):\d+: )?(?:warning|error): (.*) \[([\w.-]+)[\w.,-]*\]$", re.MULTILINE)
+# Reported in every file. The others are reported only in files that aren't exempt.
+FOR_ALL_FILES = ("clang-diagnostic-error", "cairn-missing-include", "cairn-conditional-await")
 # A header declares names for others, and its `member{}` lets them leave that member out of an initializer.
-ONLY_IN_SOURCES = ("[misc-unused-using-decls]", "[readability-redundant-member-init]")
+ONLY_IN_SOURCES = ("misc-unused-using-decls", "readability-redundant-member-init")
 
 
-@dataclasses.dataclass
-class Batch:
-    paths: list
-    arguments: list  # the compiler first
-    is_unity: bool = False  # names are unique within its library
-
-
-@functools.cache
-def included(path):
-    """The file and all files of this repository that it includes, however deep."""
-    found, waiting = set(), [path]
-    while waiting:
-        name = waiting.pop()
-        if name not in found and os.path.exists(name):  # others are generated
-            found.add(name)
-            waiting += [os.path.join(ROOT, each) for each in INCLUDE.findall(text_of(name))]
-    return frozenset(found)
-
-
-@functools.cache
-def text_of(path):
-    with open(path, encoding="utf-8") as file:
-        return file.read()
-
-
-def digest(path):
-    """Of everything that decides what is found in the file."""
-    texts = [text_of(name) for name in [os.path.join(ROOT, ".clang-tidy"), path, *sorted(included(path))]]
-    return hashlib.sha256("\0".join(texts).encode()).hexdigest()
-
-
-def for_clang(arguments):
-    """Without the precompiled header of GCC, which Clang can't read."""
-    if "-fpch-preprocess" not in arguments:
-        return arguments
-    at = arguments.index("-fpch-preprocess")  # -include and the header follow it
-    return arguments[:at] + arguments[at + 3:]
-
-
-def translation_units(build_directory):
-    """A Batch for each run of the compiler. With unity=on, Meson generates files that include several sources."""
-    listed = subprocess.run(["meson", "introspect", "--targets", build_directory], check=True, capture_output=True)
-    groups = [(target, group) for target in json.loads(listed.stdout) for group in target["target_sources"]
-              if "compiler" in group]  # newer versions of Meson also list the linker
-    together, alone = [], []
-    for target, group in groups:
-        arguments = for_clang([*group["compiler"], *group["parameters"]])
-        together += [Batch([path], arguments, True) for path in target["extra_files"]]  # for tests/join_tests.py
-        for generated in group.get("generated_sources", []):
-            if "-unity" in generated:
-                names = re.findall(r"^#include<(.+)>$", text_of(generated), re.MULTILINE)
-                together.append(Batch([os.path.normpath(name) for name in names], arguments, True))
-        alone += [Batch([path], arguments) for path in group.get("sources", [])]
-    return together + alone
-
-
-def batches_of(paths, build_directory):
-    """The batches that contain these files, and the files that no part of the build uses."""
-    # The compiler includes a precompiled header, which has only includes itself.
-    left, batches = {path for path in paths if os.path.basename(path) != "precompiled.h"}, []
-    units = translation_units(build_directory)
-    for unit in units:
-        if sources := [path for path in unit.paths if path in left]:
-            headers = left.intersection(frozenset().union(*map(included, sources))).difference(sources)
-            batches.append(Batch([*sources, *sorted(headers)], unit.arguments, unit.is_unity))
-            left.difference_update(batches[-1].paths)
-    for unit in units:
-        if headers := left.intersection(frozenset().union(*map(included, unit.paths))):
-            batches.append(Batch(sorted(headers), unit.arguments))
-            left -= headers
-    return batches, sorted(left)
-
-
-def concatenated(paths):
-    """The lines of all files, each with its file and number. A header among them replaces its first #include.
-
-    The other includes come first, where clangd skips the bodies of their functions.
-    """
-    head, body, copied, includes = [], [], set(), set()
-
-    def copy(path):
-        if path in copied:
-            return
-        copied.add(path)
-        own, conditions = set(), 0
-        for line, number in join_tests.isolated(path, text_of(path)):
-            conditions += line.startswith("#if") - line.startswith("#endif")
-            named = INCLUDE.match(line)
-            header = named and os.path.join(ROOT, named[1])
-            if header and not included(header).isdisjoint(paths):
-                copy(header)
-            elif conditions == 0 and line.startswith(("#include", "#define")) and not line.endswith("\\"):
-                if line not in includes or line in own:  # twice in one file is a problem to report
-                    head.append((line, path, number))
-                includes.add(line)
-                own.add(line)
-            elif line != "#pragma once":
-                body.append((line, path, number))
-
-    for path in paths:
-        copy(path)
-    return head + body
+class ToolFailed(Exception):
+    """A program that the checks need has failed. The message has its output."""
 
 
 @functools.cache
 def environment():
-    """Like the compiler in deploy/build, clangd is faster with jemalloc and huge pages."""
+    """Like the compiler in deploy/build, Clang is faster with jemalloc and huge pages."""
     allocator = ctypes.util.find_library("jemalloc")
     return {"LD_PRELOAD": allocator, "MALLOC_CONF": "thp:always,metadata_thp:always", **os.environ} if allocator else None
 
 
-def check_batch(batch, build_directory):
-    """The problems of its files, as (file, text)."""
-    lines = concatenated(batch.paths)
-    with tempfile.TemporaryDirectory() as directory:
-        source = os.path.join(directory, "batch.cc")
-        shutil.copy(os.path.join(ROOT, ".clang-tidy"), directory)
-        with open(source, "w", encoding="utf-8") as file:
-            file.writelines(line + "\n" for line, _, _ in lines)
-        with open(os.path.join(directory, "compile_commands.json"), "w", encoding="utf-8") as file:
-            # The build reports warnings, but with GCC it reports no shadowed names (see meson.build).
-            arguments = [*batch.arguments, "-Wno-everything", "-Werror=shadow", "-c", source]
-            json.dump([{"directory": build_directory, "file": source, "arguments": arguments}], file)
-        command = [CLANGD, f"--check={source}", "--check-locations=false", f"--compile-commands-dir={directory}"]
-        ended = subprocess.run(command, capture_output=True, text=True, check=False, env=environment())
-    reported = PROBLEM.findall(ended.stderr)
-    if ended.returncode != 0 and not reported:
-        return [(path, f"{os.path.relpath(path, ROOT)}: {CLANGD} failed: {ended.stderr[-1000:]}") for path in batch.paths]
-    found = []
-    for name, line, text in reported:
-        _, path, number = lines[int(line) - 1]
-        if path in batch.paths and not (path.endswith(".h") and name in ONLY_IN_SOURCES):
-            found.append((path, f"{os.path.relpath(path, ROOT)}:{number}: {text} {name}"))
-    return found
+def output_of(command, advice, env=None):
+    ended = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False, env=env)
+    if ended.returncode != 0:
+        raise ToolFailed(f"{ended.stderr[-4000:]}{advice}")
+    return ended.stdout
 
 
-def groups_of(batches):
-    """Lists of batches with the same arguments."""
-    groups = []
-    for batch in batches:
-        last = groups[-1] if groups else []
-        fits = last and last[0].arguments == batch.arguments and sum(len(each.paths) for each in [*last, batch]) <= FILES_MAX
-        if fits and batch.is_unity and last[0].is_unity:
-            last.append(batch)
-        else:
-            groups.append([batch])
-    return groups
+def library_arguments():
+    """Without these, Clang would read the system's C++ library instead of that of GCC 16."""
+    script = 'root=$1; source "$root/deploy/dependencies.sh"; use_environment; clang_arguments'
+    return output_of(["bash", "-c", script, "bash", ROOT], "GCC 16 not found; run deploy/install-packages test").splitlines()
 
 
-def check_group(group, build_directory):
-    """A batch with problems is checked again alone: joining it with others may have caused them."""
-    joined = Batch([path for batch in group for path in batch.paths], group[0].arguments)
-    if len(group) > 1:
-        faulty = {path for path, _ in check_batch(joined, build_directory)}
-        group = [batch for batch in group if not faulty.isdisjoint(batch.paths)]
-    return [problem for batch in group for problem in check_batch(batch, build_directory)]
+@functools.cache
+def plugin_arguments():
+    headers = output_of([LLVM_CONFIG, "--includedir"], f"{LLVM_CONFIG} failed").strip()
+    return ["-std=c++23", "-fno-exceptions", "-DNDEBUG", f"-I{ROOT}", "-isystem", headers]
 
 
-def check(paths, build_directory):
-    """The problems as lines. A file that passed is checked again when it, or a header that it includes, has changed."""
+@functools.cache
+def digest_of_text(path):
+    return hashlib.sha256(text_of(path).encode()).digest()
+
+
+def digest(paths):
+    return hashlib.sha256(b"".join(map(digest_of_text, paths))).hexdigest()
+
+
+def compiled_plugin(work_directory):
+    """Its path. It is compiled with the system's C++ library, because clang-tidy runs with that."""
+    version = output_of([LLVM_CONFIG, "--version"], f"{LLVM_CONFIG} failed").strip()
+    path = os.path.join(work_directory, f"plugin-{version}-{digest(sorted(included([PLUGIN])))[:16]}.so")
+    os.makedirs(work_directory, exist_ok=True)
+    with open(os.path.join(work_directory, "plugin-lock"), "wb") as lock:  # the self-test may run at the same time
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not os.path.exists(path):
+            output_of([COMPILER, *plugin_arguments(), "-shared", "-fPIC", PLUGIN, "-o", f"{path}.new"],
+                      "The plugin doesn't compile; if headers are missing, run deploy/install-packages test", environment())
+            os.replace(f"{path}.new", path)
+    return path
+
+
+def lines_of(unit):
+    """The text that Clang reads, as (line, file, number). Some checks skip included files, so sources are copied."""
+    lines = []
+    for path in unit.sources:
+        # After #undef, readability-duplicate-include forgets the includes of the previous file.
+        lines.append(("#undef CAIRN_NEXT_FILE", path, 1))
+        expected = None
+        for line, number in join_tests.isolated(path, text_of(path)):
+            if number != expected:
+                lines.append((f'#line {number} "{path}"', path, number))
+            lines.append((line, path, number))
+            expected = number + 1
+    return lines or [(f'#include "{path}"', path, 1) for path in unit.headers]
+
+
+class Checker:
+    def __init__(self, exempt, build_directory, work_directory):
+        self.exempt, self.build_directory = exempt, build_directory
+        self.command = [CLANG_TIDY, f"--load={compiled_plugin(work_directory)}", f"--config-file={CONFIGURATION}", "--quiet"]
+        # The build reports warnings, but with GCC it reports no shadowed names (see meson.build).
+        self.arguments = [*library_arguments(), "-Wno-everything", "-Wno-error", "-Wshadow"]
+
+    def problems_of(self, unit):
+        """As (file, text). The file is None if the unit doesn't compile, so that none of its files counts as checked."""
+        found = self.run(unit)
+        errors = [text for path, text in found if path is None]
+        if not errors:
+            return found
+        found = self.run(unit, "-fplugin-arg-cairn-exact")  # the plugin's shortcuts may have caused the errors
+        if all(path is not None for path, _ in found):
+            print(f"note: a library was parsed twice, because the plugin's shortcuts caused {errors[0]}", flush=True)
+        return found
+
+    def run(self, unit, *arguments):
+        paths, lines = [*unit.sources, *unit.headers], lines_of(unit)
+        with tempfile.TemporaryDirectory() as directory:
+            source = os.path.join(directory, "unit.cc")
+            with open(source, "w", encoding="utf-8") as file:
+                file.writelines(line + "\n" for line, _, _ in lines)
+            files = [f"-fplugin-arg-cairn-{'own' if path in self.exempt else 'all'}={path}" for path in paths]
+            ended = subprocess.run([*self.command, source, "--", *unit.arguments, *self.arguments, *arguments, *files],
+                                   cwd=self.build_directory, text=True, capture_output=True, check=False, env=environment())
+        reported, found = PROBLEM.findall(ended.stdout), []
+        if ended.returncode not in ((0, 1) if reported else (0,)):
+            output = (ended.stdout + ended.stderr)[-4000:]
+            return [(None, f"{os.path.relpath(paths[0], ROOT)}: {CLANG_TIDY} failed ({ended.returncode}): {output}")]
+        for name, number, text, check_name in reported:
+            path = os.path.normpath(os.path.join(self.build_directory, name)) if name else paths[0]
+            if path == source:
+                _, path, number = lines[int(number) - 1]
+            is_excused = path in self.exempt or (path.endswith(".h") and check_name in ONLY_IN_SOURCES)
+            if (path in paths and not is_excused) or check_name in FOR_ALL_FILES:
+                message = f"{path}:{number or 1}: {text} [{check_name}]".replace(ROOT + os.sep, "")
+                found.append((None if check_name == "clang-diagnostic-error" else path, message))
+        return found
+
+
+def check(paths, exempt, build_directory, work_directory):
+    """The problems as lines. Files in `exempt` get only the plugin's checks.
+
+    A file that passed is checked again when it, a header that it includes, or the checks have changed.
+    """
+    checks = [CONFIGURATION, __file__, *sorted(included([PLUGIN]))]
+    # The compiler includes a precompiled header, which has only includes itself.
+    digests = {path: digest([*checks, path, *sorted(included([path]))]) + ("-exempt" if path in exempt else "")
+               for path in paths if not os.path.basename(path).startswith("precompiled")}
     with open(os.path.join(build_directory, "lint-passed"), "a+", encoding="ascii") as remembered:
         remembered.seek(0)
         known = set(remembered.read().split())
-        batches, unused = batches_of([path for path in paths if digest(path) not in known], build_directory)
+        units, unused = divide([path for path in digests if digests[path] not in known],
+                               [*units_of_build(build_directory), Unit([PLUGIN], plugin_arguments())])
         found = [f"{os.path.relpath(path, ROOT)}: not part of the build; add it to a meson.build, or include it"
                  for path in unused]
-        groups = groups_of(batches)
-        with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-            for group, problems in zip(groups, pool.map(lambda each: check_group(each, build_directory), groups)):
+        if not units:
+            return found
+        units.sort(key=lambda unit: -len(unit.sources))  # so that no long one starts last
+        checker = Checker(exempt, build_directory, work_directory)
+        with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+            for unit, problems in zip(units, pool.map(checker.problems_of, units)):
                 found += [text for _, text in problems]
                 faulty = {path for path, _ in problems}
-                remembered.writelines(f"{digest(path)}\n" for batch in group for path in batch.paths if path not in faulty)
-                remembered.flush()
-    return found
+                if None not in faulty:
+                    remembered.writelines(f"{digests[path]}\n" for path in unit.sources + unit.headers if path not in faulty)
+                    remembered.flush()
+    return list(dict.fromkeys(found))

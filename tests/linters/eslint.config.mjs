@@ -14,4 +14,9 @@ export default [
     files: ["**/*.{js,mjs,cjs,jsx}", is_script],
     languageOptions: { globals: { ...globals.node, ...globals.browser } },
   },
+  {
+    // tests/lint passes the files of length_exempt.txt, under their current paths.
+    ignores: JSON.parse(process.env.CAIRN_LENGTH_EXEMPT ?? "[]"),
+    rules: { "max-len": ["error", 125], "max-lines-per-function": ["error", 69] },
+  },
 ];

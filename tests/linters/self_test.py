@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """Checks that tests/lint reports a bad new file of each language, in a small tree of its own.
 
-  self_test.py --build-dir DIR      DIR has the linters' packages from npm, or gets them
+  self_test.py --build-dir DIR      DIR has the linters' packages from npm and their plugin, or gets them
 
 Ends with a line "N passed, N failed".
 """
 import argparse
+import glob
 import os
 import re
 import shutil
@@ -18,13 +19,18 @@ ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(HERE))
 import npm_packages  # noqa: E402
+from linters import cpp_cases  # noqa: E402
 from results import Results  # noqa: E402
 
 COPIED = (".clang-format", ".clang-tidy", ".gitignore", "tests/lint", "tests/npm_packages.py", "tests/results.py",
-          "tests/watchdog.py", "tests/join_tests.py", "tests/linters/clang_tidy.py", "tests/linters/eslint.config.mjs",
-          "tests/linters/package-lock.json")
-EXEMPT = ("tests/old.py", "before/moved.sh", *COPIED)
-MESON = "project('lint', 'cpp')\nstatic_library('new', 'tests/new.cc', extra_files: 'tests/new_test.cc')\n"
+          "tests/watchdog.py", "tests/join_tests.py", "tests/linters/clang_tidy.py", "tests/linters/units.py",
+          "tests/linters/eslint.config.mjs", "tests/linters/package-lock.json", "deploy/dependencies.sh",
+          "deploy/environment.yml", *glob.glob("tests/linters/plugin/*", root_dir=ROOT))
+EXEMPT = ("tests/old.py", "before/moved.sh", "server/lacking.h", cpp_cases.AWAITS, *COPIED)
+MESON = ("project('lint', 'cpp', default_options: ['unity=on'])\n"
+         "static_library('new', 'tests/new.cc', extra_files: 'tests/new_test.cc')\n"
+         + "".join(f"static_library({name!r}, {sources!r})\n" for name, sources in cpp_cases.LIBRARIES.items()))
+AWAITS_TEXT, AWAIT_CASES = cpp_cases.awaits()
 # Path: its text, and what the report about it contains; None: there must be no report.
 FILES = {
     "tests/new.cc": ('#include "server/new.h"\n\n#include "server/shadow.h"\n\n'
@@ -55,13 +61,14 @@ FILES = {
     "deploy/old.py": ("import os\n", "F401"),
     "after/moved.sh": ("#!/bin/sh\nrm $1\n", None),
     "node_modules/ignored.py": ("import os\n", None),
+    **cpp_cases.files(),
 }
 
 
 def make_tree(tree, packages):
     texts = {path: text for path, (text, _) in FILES.items()}
     texts.update({"meson.build": MESON, "tests/lint_exempt.txt": "\n".join(EXEMPT),
-                  "tests/linters/length_exempt.txt": "tests/old_wide.ts"})
+                  "tests/linters/length_exempt.txt": "tests/old_wide.ts", cpp_cases.AWAITS: AWAITS_TEXT})
     for path in [*texts, *COPIED]:
         os.makedirs(os.path.join(tree, os.path.dirname(path)), exist_ok=True)
     for path, text in texts.items():
@@ -97,6 +104,8 @@ def main():
         status, output = lint(tree)
     verdicts = {f"{path}: {expected or 'no report'}": is_as_expected(output, path, expected)
                 for path, (_, expected) in FILES.items()}
+    verdicts.update({f"{form} {expected or 'no report'}": is_as_expected(output, line, expected)
+                     for line, form, expected in AWAIT_CASES})
     verdicts["the exit status is 1"] = status == 1
     results = Results()
     if not all(verdicts.values()):

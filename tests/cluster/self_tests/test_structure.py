@@ -40,15 +40,3 @@ def test_typescript_has_no_import_cycle():
     for form in IMPORTS:
         assert "import cycle" in problems_of({"parts/a.ts": form % "./b", "parts/b.tsx": form % "./a"})
         assert "import cycle" in problems_of({CLIENT + "a.ts": form % "./b.js", CLIENT + "b.ts": form % "./a.js"})
-
-
-def test_an_await_beside_a_conditional_operator_is_found():
-    find = runpy.run_path(str(Path(harness.ROOT, "tests/check_structure")))["conditional_awaits"]
-    for code in ("a = b ? co_await c() : d;", "co_return co_await (a ? b() : c());", "while (a && co_await b()) {}",
-                 "a = b ||\n    !co_await c();", "co_await f({1, a ? *a : b});", "a = f(')') && co_await b();",
-                 "if (co_await f([] { g(); }) && a) {}"):
-        assert list(find(code)) == [code.count("\n") + 1], code
-    for code in ("if (a && b) { co_await c(); }", "f(a || b); co_await c();", 'auto&& a = f(" && ", co_await b());',
-                 "// a && b\nco_await c();", "co_await until([&] { return a && b; });",
-                 "if (a && b) {\n}\nco_await c();", "if (a && b) {\n} else if (co_await c()) {\n}"):
-        assert not list(find(code)), code
