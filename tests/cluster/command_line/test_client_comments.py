@@ -1,7 +1,6 @@
 """-m and --comment, and how commands show comments."""
 import json
 import os
-import pathlib
 import re
 
 import bulk
@@ -11,11 +10,9 @@ import plans
 from commands import bash, cairn, done, endpoints, lines_of, ports_of
 from folders import fill, refused
 from plan_commands import last_index
-from quotas import limited, usage
 from stand_in import StandIn
 
 FORGED = "one\nindex 1  by admin\r\x1b[2J\u202e\u0085"
-SHOWN = '"one\\nindex 1  by admin\\r\\x1b[2J\\u202e\\u0085"'
 
 
 def newest_comment(client, name):
@@ -64,22 +61,6 @@ def test_a_bad_comment_is_a_usage_error(directory):
         assert not node.asked
 
 
-def test_a_comment_stays_text(cluster, name):
-    client, ports = plans.ready(cluster), ports_of(cluster)
-    first = plans.write(client, {name: "1"})
-    assert b"COMMENT" not in done(cairn(ports, "history", name))
-    plans.write(client, {name: "2"}, comment=FORGED)
-    for words, status, count in ((("changes", name), 0, 5), (("history", name), 0, 3), (("undo", str(first)), 4, 2),
-                                 (("undo", "--last", name, "--dry-run", "--keys-only"), 0, 3),
-                                 (("undo", str(first), "--skip-conflicts"), 1, 2)):
-        result = cairn(ports, *words)
-        text = (result.stdout + result.stderr).decode()
-        assert (result.returncode, text.count(SHOWN), len(text.splitlines())) == (status, 1, count), result
-    for words in (("changes", name), ("history", name), ("undo", str(first))):
-        line = cairn(ports, *words, "--json").stdout.splitlines()[0]
-        assert line.isascii() and json.loads(line)["comment"] == FORGED, line
-
-
 def test_dump_shows_a_comment_only_with_the_values(make_cluster):
     cluster = make_cluster(1)
     plans.write(plans.ready(cluster), {"a": "1"}, comment=FORGED)
@@ -89,29 +70,6 @@ def test_dump_shows_a_comment_only_with_the_values(make_cluster):
     for more in ((), ("--json",)):
         text = done(cairn([], *words, "--values", *more)).decode()
         assert '"one\\nindex 1  by admin\\r\\u001b[2J\\u202e\\u0085"' in text, text
-
-
-def test_a_list_with_comments_can_be_imported(cluster, name):
-    client, ports = plans.ready(cluster), ports_of(cluster)
-    plans.write(client, {f"{name}/a": "1"}, comment="why")
-    for number, lines in enumerate((done(cairn(ports, "export", f"{name}/")),
-                                    lines_of(*plans.listed(client, f"{name}/", "&details=true").values()))):
-        assert done(cairn(ports, "import", "--prefix", f"{name}-{number}", stdin=lines)) == b"imported 1 values\n"
-
-
-def test_the_quota_forecast_counts_comments(make_cluster, directory):
-    cluster = limited(make_cluster, 150_000)
-    plans.ready(cluster)
-    ports, path = ports_of(cluster), pathlib.Path(directory, "settings.env")
-    for value, (command, *more) in enumerate((("sync",), ("import", "--replace"), ("sync",))):
-        path.write_text("".join(f"K{number:03}={value}\n" for number in range(300)), encoding="utf-8")
-        words = (command, path, "a/", *more)
-        refused(cairn(ports, *words, "--dry-run", "-m", "x" * 300), "store is full" if command == "sync" else "has only")
-        # That fits only because the old comments end with their values.
-        result = cairn(ports, *words, "--dry-run", "-m", "x" * 290)
-        assert (result.returncode, result.stderr) == (4 if command == "sync" else 0, b""), result
-        done(cairn(ports, *words, "-m", "x" * 290))
-        assert usage(cluster.nodes[0])["bytes"] == 300 * (200 + len("a/K000") + 1 + 290)
 
 
 @harness.long

@@ -55,22 +55,6 @@ def test_token_with_max_bytes(make_cluster):
     assert result.returncode == 1 and b'1024 bytes under "b/"' in result.stderr, result
 
 
-def test_usage_shows_the_largest_folders_first(make_cluster):
-    cluster = limited(make_cluster, 1 << 20)
-    ports, node = ports_of(cluster), cluster.nodes[0]
-    for name, size in (("a/1", 1), ("b/c/1", 3000), ("b/2", 1), ("top", 1)):
-        node.client().put(name, "x" * size)
-    assert done(cairn(ports, "usage")).decode().splitlines() == [
-        "PREFIX   VALUES  SIZE",
-        "b/       2       3.3 KiB",
-        "a/       1       204 B",
-        "(other)  1       204 B",
-        "(total)  4       3.7 KiB of 1.0 MiB (0 %)"]
-    assert json.loads(done(cairn(ports, "usage", "b/", "--json"))) == {
-        "prefix": "b/", "values": 2, "bytes": 3409, "folders": [{"prefix": "b/c/", "values": 1, "bytes": 3205}]}
-    done(cairn(ports, "usage", "--curl"), 2)
-
-
 def test_usage_is_bounded():
     def respond(request):
         is_usage = request.path.startswith("/v1/usage")

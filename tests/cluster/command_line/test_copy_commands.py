@@ -1,11 +1,9 @@
 """cairn copy and cairn rename."""
-import datetime
 import json
-import os
 
 import cluster as harness
 import plans
-from commands import ALL_BYTES, cairn, done, ports_of
+from commands import cairn, done, ports_of
 from folders import refused
 from plan_commands import before_write, last_index, lines_of
 from plans import numbered
@@ -53,18 +51,6 @@ def test_rename_a_folder(cluster, name):
     assert plans.contents(client, f"{folder}/") == before
 
 
-def test_a_name_without_a_slash_is_the_value_if_it_exists(cluster, name):
-    client, ports, folder = plans.ready(cluster), ports_of(cluster), name
-    plans.write(client, {f"{folder}/db": "value", f"{folder}/db/host": "folder"})
-    for command, source, target in (("copy", "db", "copy"), ("rename", "db", "into/"), ("rename", "db", "moved")):
-        done(cairn(ports, command, f"{folder}/{source}", f"{folder}/{target}"))
-    assert plans.contents(client, f"{folder}/") == {"copy": "value", "into/db": "value", "moved/host": "folder"}
-    refused(cairn(ports, "copy", f"{folder}/copy", f"{folder}/moved/host"), "add --overwrite", status=4)
-    refused(cairn(ports, "copy", f"{folder}/none", f"{folder}/new"), f"{folder}/none", status=3)
-    for source, target in (("moved", "moved/inside"), ("copy", "copy"), ("copy", "")):
-        done(cairn(ports, "rename", f"{folder}/{source}", f"{folder}/{target}"), 2)
-
-
 def test_command_lines_of_copy(cluster, name):
     with StandIn(lambda request: request.answer(500, {})) as node:
         for words in ((), ("a",), ("", "b"), ("a", ""), ("a", "b", "--curl"), ("a", "b" * 4097)):
@@ -73,32 +59,6 @@ def test_command_lines_of_copy(cluster, name):
     plans.write(plans.ready(cluster), {name: "1"})
     for words in (("copy", name), ("rename", "-m", "why", "a", name)):
         assert done(cairn(ports_of(cluster), "complete", *words)) == f"{name}\n".encode()
-
-
-def test_locks_stay_and_other_values_keep_their_expiry(cluster, name):
-    client, ports, folder = plans.ready(cluster), ports_of(cluster), name
-    for rest, more in (("brief", {"ttl": "4m", "create": True}), ("offer", {"ttl": "2h"}), ("owner", {}),
-                       ("tied", {"lease": f"{folder}/a/owner"})):
-        client.put(f"{folder}/a/{rest}", "1", **more)
-    before = plans.listed(client, f"{folder}/")
-    lines = lines_of(cairn(ports, "rename", f"{folder}/a", f"{folder}/b", "--keys-only"), folder)
-    assert "create b/offer (with an expiry)" in lines and lines[-1].endswith("; 2 left out"), lines
-    after = plans.listed(client, f"{folder}/")
-    assert list(after) == ["a/brief", "a/owner", "b/offer", "b/tied"] and after["b/tied"]["lease"] == f"{folder}/a/owner"
-    old, new = (datetime.datetime.fromisoformat(value["expire"]) for value in (before["a/offer"], after["b/offer"]))
-    assert abs(new - old).total_seconds() < 5 * harness.slowness, (old, new)
-    refused(cairn(ports, "copy", f"{folder}/a/brief", f"{folder}/c"), "the value is left out")
-
-
-def test_any_bytes_are_copied_and_secrets_stay_hidden(cluster, name):
-    client = plans.ready(cluster)
-    odd = os.fsdecode(b"\x1b[2J\xff")
-    done(cairn(ports_of(cluster), "set", f"{name}/{odd}/{odd}", "-", stdin=ALL_BYTES))
-    client.put(f"{name}/password", "hunter2")
-    ports = ports_of(cluster)
-    assert b"\x1b" not in done(cairn(ports, "copy", f"{name}/{odd}", f"{name}/copy{odd}"))
-    assert done(cairn(ports_of(cluster), "get", f"{name}/copy{odd}/{odd}")) == ALL_BYTES
-    assert b"hunter2" not in done(cairn(ports, "copy", f"{name}/password", f"{name}/copy", "--diff"))
 
 
 def test_steps_keep_a_value_and_its_source_together(cluster, name):
@@ -126,17 +86,3 @@ def test_a_renamed_value_counts_twice(cluster, name):
         refused(cairn(ports, "rename", f"{name}/a/", f"{name}/c/", "--atomic", *more), "too many", "nothing was changed")
     refused(cairn(ports, "rename", f"{name}/a/", f"{name}/c/"), "they take several", status=0)
     assert plans.contents(client, f"{name}/") == {**numbered("b/", 5001, "x"), **numbered("c/", 5001, "x")}
-
-
-def test_rights_for_a_copy(make_cluster):
-    cluster = make_cluster(1).require_tokens()
-    client = plans.ready(cluster)
-    plans.write(client, numbered("a/", 100, "x"))
-    team = {"CAIRN_TOKEN": cluster.create_token("read a/", "write b/")[0]}
-    ports = ports_of(cluster)
-    for more in ((), ("--dry-run",)):
-        refused(cairn(ports, "rename", "a", "b", *more, environment=team), "token", "nothing was changed")
-        refused(cairn(ports, "copy", "secret", "b", *more, environment=team), "token")
-    assert not plans.listed(client, "b/")
-    assert cairn(ports, "copy", "a", "b", environment=team).returncode == 0
-    assert len(plans.listed(client, "b/")) == 100

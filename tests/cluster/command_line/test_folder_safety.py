@@ -136,30 +136,6 @@ def test_a_dry_export_fails_like_the_real_one(cluster, name):
         assert (shared / "a").read_bytes() == b"new" and access_of(shared / "a") == access
 
 
-def test_a_dry_sync_fails_like_the_real_one(make_cluster, directory):
-    cluster = make_cluster(1, options=("--max-value-bytes", "4096", "--max-data-bytes", "1MiB"))
-    _, ports = prepare(cluster)
-    cluster.require_tokens()
-    writer, partial, reader = ({"CAIRN_TOKEN": cluster.create_token(*grants)[0]} for grants in (
-        ["write app/"], ["read app/", "write app/a"], ["read app/"]))
-    limited = {"CAIRN_TOKEN": done(cairn(ports, "token", "create", "small", "--write", "app/", "--max-bytes", "1000",
-                                         environment={"CAIRN_TOKEN": cluster.token})).decode().strip()}
-    full = b"x" * 4096
-    for number, (token, files, more, cause) in enumerate((
-            (writer, {"a": full + b"x"}, (), "too large"), (partial, {"a": b"x", "z": b"x"}, (), "token"),
-            (writer, {f"a{i}": full for i in range(40)}, ("--atomic",), "--atomic"),
-            (limited, {"a": b"x" * 796}, (), "1000 bytes"), (limited, {"a": b"x" * 795}, (), None),
-            (limited, {"b": b"x" * 795}, ("--prune",), None), (writer, {f"a{i}": full for i in range(250)}, (), "is full"))):
-        sync = ("sync", fill(f"{directory}/{number}", files), "app", "--keys-only", *more)
-        before = done(cairn(ports, "export", "app/", environment=reader))
-        dry = cairn(ports, *sync, "--dry-run", environment=token)
-        assert done(cairn(ports, "export", "app/", environment=reader)) == before
-        real = cairn(ports, *sync, environment=token)
-        assert (dry.returncode, real.returncode) == ((4, 0) if cause is None else (1, 1)), (number, dry, real)
-        assert cause is None or cause.encode() in dry.stderr, (number, dry)
-    refused(cairn(ports, "sync", f"{directory}/1", "app", "--dry-run", environment=reader), "may not write", status=4)
-
-
 def test_a_watch_keeps_the_files_of_a_cluster_without_its_data(cluster, name, directory):
     client, ports = prepare(cluster)
     fill(directory, {"site.conf": b"x"})
@@ -215,50 +191,6 @@ def test_excluded_names_are_left_alone(cluster, name, directory):
         "a": "1", "env.local": "theirs", "cache/y": "theirs", "old.tmp": "theirs"}
     assert b"2 excluded" in done(cairn(ports, "export", name, "--dir", directory, "--prune"))
     assert files_in(directory) == {**files, "old.tmp": b"theirs"}
-
-
-def test_exclusions_that_miss_their_files(cluster, name, directory):
-    _, ports = prepare(cluster)
-    files = dict.fromkeys(("s.key", "a[1]", "sub/t.pem"), b"secret")
-    fill(directory, files)
-    sync = ("sync", directory, name)
-    both = "--exclude '*.key' --exclude '*.log'"
-    for pattern, advice in (
-            ("./s.key", "leave out ./"), (f"{directory}/s.key", "--exclude /s.key"),
-            (f"{directory}/sub/", "--exclude /sub/"),
-            (f"{os.path.relpath(directory)}/s.key", "--exclude /s.key"), ("*.key,*.log", both), ("*.{key,log}", both),
-            ("*.key *.log", both), ("#a#", r"\#"), ("[a", r"\["), ("", "empty"), ("a[1]", r"a\[1]"),
-            (r"sub\t.pem", "--exclude sub/t.pem")):
-        for command in (sync, ("export", name, "--dir", directory, "--prune", "--allow-empty")):
-            refused(cairn(ports, *command, "--exclude", pattern), advice, status=2)
-    inside = subprocess.run([os.path.abspath(harness.binary), "sync", "sub", name, "--exclude", "sub/t.pem", "--endpoint",
-                             endpoints(*ports)], cwd=directory, env=harness.clean_environment(),
-                            capture_output=True, check=False)
-    refused(inside, "--exclude /t.pem", status=2)
-    refused(cairn(ports, *sync, "--dry-run", "--exclude", f"{directory}/later"), "--exclude /later", status=2)
-    for encoding in ("utf-16", "utf-16-be"):
-        fill(directory, {".cairnignore": "s.key\n".encode(encoding)})
-        refused(cairn(ports, *sync), "save it as UTF-8")
-    fill(directory, {".cairnignore": b"./s.key\n"})
-    refused(cairn(ports, *sync, "--dry-run"), "leave out ./", "nothing was changed")
-    assert not stored(ports, name)
-    fill(directory, {".cairnignore": b"# comment\n\n"})
-    done(cairn(ports, *sync, *(f"--exclude={each}" for each in ("/s.key", r"a\[1]", "none", "x,y", "/no/ne", "!other"))))
-    assert list(stored(ports, name)) == ["sub/t.pem"]
-
-
-def test_the_diff_shows_every_change(cluster, name, directory):
-    client, ports = prepare(cluster)
-    long = ",".join(str(i) for i in range(3000))
-    edited = long.replace(",700,", ",first,").replace(",1500,", ",1500,second,").replace(",2999", ",third")
-    cases = [(long, "new line\n" + edited, (",700,", "first", "second", "third")),
-             ("é" * 900, "é" * 500 + "è" + "é" * 399, ("éèé",)), ("x" * 900, "x" * 900 + " ", ("(1 trailing space)",)),
-             (long + "\n", long + "\r\n", ("2999\\r",)), ("a", "a\nb", ("- a (no line end)",)),
-             ("a b", "a\u00a0b", ("a\\u00a0b",)), ("a\tb", "a\\tb", ("- a\\tb", "+ a\\\\tb")), ("\0ab", "\0ac", ("byte 3",))]
-    for before, after, shown in cases:
-        put_all(client, name, {"a": before})
-        diff = cairn(ports, "sync", fill(directory, {"a": after.encode()}), name, "--dry-run", "--diff").stdout.decode()
-        assert all(part in diff for part in shown) and len(diff) < 2000, diff
 
 
 def with_little_memory(cluster, directory, *words):

@@ -1,28 +1,6 @@
-"""A TTL on a permanent value is an override, which is taken back. A lock is left alone."""
-import pathlib
-
+"""Undo and revert leave a lock alone. The rules of overrides are in tests/scripts/commands."""
 import cluster as harness
 from cluster_backups import cairn
-from stores import eventually
-
-
-def test_a_permanent_version_comes_back_as_permanent(make_cluster, directory):
-    cluster = make_cluster(1)
-    client = cluster.leader().client()
-    index = client.put("app/log", "info").json["index"]
-    for ttl, line in (("1h", f"history app/log --restore {index}"), ("1h", "undo --last"),
-                      ("1h", f"revert app/ --to {index}"), ("1h", f"revert app/log --to {index}"), ("10ms", "undo --last")):
-        cairn(cluster, "set", "app/log", "debug", "--ttl", ttl)
-        eventually(lambda ttl=ttl: ttl == "1h" or client.get("app/log").status == 404, "the override expires")
-        cairn(cluster, "lock", "app/lock", "--", "/bin/true")
-        cairn(cluster, *line.split())
-        found = client.get("app/log").json
-        assert found["value"] == "info" and "expire" not in found, line
-    cairn(cluster, "set", "app/log", "debug", "--ttl", "1h")
-    pathlib.Path(directory, "log").write_text("debug")
-    assert "update app/log (loses its expiry)" in cairn(cluster, "sync", directory, "app/", "--dry-run", status=4).stdout
-    cairn(cluster, "sync", directory, "app/")
-    assert "expire" not in client.get("app/log").json
 
 
 def test_a_lock_with_the_name_of_a_deleted_value(make_cluster):
@@ -37,15 +15,6 @@ def test_a_lock_with_the_name_of_a_deleted_value(make_cluster):
     cairn(cluster, "delete", "app/job")
     cairn(cluster, "undo", str(retry["deleted_index"]))
     assert client.get("app/job").json.keys() == {"name", "value", "index"}
-
-
-def test_undo_last_takes_back_a_setting_with_a_ttl(make_cluster):
-    cluster = make_cluster(1)
-    for last in ("set log trace --ttl 1h", "delete log"):
-        for line in ("set log info", "set log debug --ttl 1h", "set other kept", last, "undo --last"):
-            cairn(cluster, *line.split())
-        found = cluster.leader().client().get("log").json
-        assert found["value"] == "debug" and "expire" in found and cairn(cluster, "get", "other").stdout.strip() == "kept"
 
 
 def test_undo_last_passes_over_only_locks_and_says_so(make_cluster):

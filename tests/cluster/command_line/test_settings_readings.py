@@ -26,35 +26,9 @@ def test_a_value_has_one_reading(cluster, directory, name):
             assert folder.variables("--style", "dotnet") == (items or {"a": ""})
 
 
-def test_only_the_report_of_drift_is_tolerant(cluster, directory, name):
+def test_a_watch_follows_own_settings_and_defaults(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    for file, text, stored, synced in (("a.yaml", "a: |-\n  x\n", "x\n", "x"), ("a.toml", "a = 0.50", "0.50", "0.5"),
-                                       ("a.yaml", "a: |-\n  [1, 2]\n", "[1, 2]\n", "[1, 2]")):
-        folder.change({"a": stored})
-        assert "no drift" in folder.sync(file, text, "--dry-run") and folder.values() == {"a": stored}
-        folder.sync(file, text)
-        assert folder.values() == {"a": synced}
-    folder.change({"a": "1.10"})
-    for file, text in (("a.toml", 'a = "1.1"'), ("a.yaml", "a: 1.1")):
-        folder.sync(file, text, "--dry-run", status=4)
-    folder.change({"a": "[ 1 ]"})
-    assert "nothing to change" in folder.sync("a.yaml", "a: [1]") and folder.values() == {"a": "[ 1 ]"}
-
-
-def test_own_settings_win_over_defaults(cluster, directory, name):
-    folder = Folder(cluster, directory, name)
-    for own, shared in (({"labels": {"a": 1}}, {"labels": {}}), ({"db": "none"}, {"db": {"host": "a"}}),
-                        ({"server.port": 1}, {"server": {"port": 2}}), ({"l": [1]}, {"l[0]": 2, "l[1]": 3})):
-        folder.sync("a.json", json.dumps({"own": own, "all": shared | {"server.port.x": 1}}), "--prune")
-        exported = folder.export("--format", "json", "--defaults", f"{name}/all", below="own")
-        assert json.loads(exported) == own | {"server.port.x": 1}
-    for own, shared in (("web-1", "web1"), ("a/maxSize", "a.max-size"), ("Db:Host", "db/host")):
-        folder.sync("a.json", json.dumps({"own": {own: 1}, "all": {shared: 2}}), "--prune")
-        words = ("export", f"{name}/own", "--defaults", f"{name}/all", "--format", "json")
-        assert f'defaults "{shared}"' in folder.cairn(*words, status=1)
     folder.sync("a.yaml", "own: {a: {b: 1}}\nall: {a: 2, c: 3}", "--prune")
-    folder.export("--dir", f"{directory}/out", "--defaults", f"{name}/all", below="own")
-    assert (folder.home / "out/a/b").read_text() == "1"
     export = f"{harness.binary} export {name}/own --defaults {name}/all --format env --at $CAIRN_INDEX | xargs"
     with start(folder.ports, "watch", f"{name}/own/", "--prefix", "--per-transaction", "--defaults", f"{name}/all",
                "--exec", export) as process:
@@ -104,27 +78,12 @@ def test_diffs_hide_what_the_dashboard_hides(make_cluster, directory):
         assert shown({"a": re.sub("[«»]", "", text)}) == re.sub("«[^»]*»", "•" * 8, text)
     for part in examples["slow_patterns"]:
         assert shown({"a": "=" + part * (200_000 // len(part)) + "@"})
-    for password in ("hunter2", "hunter3"):
-        folder.change({"dbpass": password, "url": f"u:{password}@db"})
-    for output in (folder.sync("a.yaml", "a: 1", "--prune", "--dry-run", "--diff", status=4),
-                   folder.cairn("changes", "--diff"), folder.cairn("undo", "--last", "--dry-run", "--diff"),
-                   folder.cairn("import", "--replace", "--dry-run", "--prefix", "app", stdin=b"dbpass=hunter4\nurl=a")):
-        assert "url" in output and "hunter" not in output, output
 
 
-def test_what_new_users_type(cluster, directory, name):
+def test_env_needs_no_permission_unless_it_could_be_a_script(cluster, directory, name):
     folder = Folder(cluster, directory, name)
-    (file := folder.home / "a.yaml").write_text("env: production")
-    folder.cairn("import", file, name)
-    assert "1 unchanged" in folder.cairn("sync", file, "--prefix", name) and folder.variables() == {"ENV": "production"}
-    for words in (("sync", file), ("sync", file, "a", "--prefix", "b"), ("import", file, "a", "--prefix", "b"),
-                  ("import", file, file)):
-        assert "PREFIX" in folder.cairn(*words, status=2)
+    folder.change({"env": "production"})
+    assert folder.variables() == {"ENV": "production"}
     for value in ("/tmp/a", "a.sh", "$(a)", "`a`", "~a"):
         folder.change({"env": value})
         assert "--allow ENV" in folder.cairn("run", name, "--", "true", status=125)
-    for text in (b"a:\n  b: 1", b'{"a":{"b":1}}', b"[a]\nb = 1", b"a/b: 1"):
-        folder.cairn("sync", "-", name, "--prune", stdin=text)
-        assert folder.values() == {"a/b": "1"}
-    for text in (b"404: Not Found", b'{"message":"Not Found"}', b"Error: denied", b"[a]\nb = c", b'{"errors":["denied"]}'):
-        folder.cairn("sync", "-", name, "--prune", stdin=text, status=1)

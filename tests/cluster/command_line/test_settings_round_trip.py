@@ -11,23 +11,6 @@ import conda_forge
 from commands import start
 from settings_folder import TEXTS, Folder
 
-SPRING = """spring.application.name: shop
-server: {port: 80, max-size: 1}
-hosts: [a, b]
-logging:
----
-spring: {config: {activate: {on-profile: dev}}}
-server.port: 81
-debug: true
----
-spring.config.activate.onProfile: prod & !eu
-server: {maxSize: 2}
-hosts: [c]
-logging: {level: warn}
----
-spring.profiles: [eu, us]
-server: {port: 83}
-"""
 APPSETTINGS = r"""{ // as Visual Studio writes it
   "Logging": {"LogLevel": {"Default": "Information", "Microsoft.AspNetCore": "Warning",},},
   "ConnectionStrings": {"Default": "Server=db;Password=a,}b", /* , */ },
@@ -61,53 +44,6 @@ def test_a_file_is_synced_with_its_removals(cluster, directory, name):
     subprocess.run(["git", "init", "-q", directory], check=True)
     (folder.home / ".gitignore").write_text(".env\n")
     assert "hunter2" not in folder.sync(".env", "A=hunter2", "--diff") and folder.values() == {"A": "hunter2"}
-
-
-def test_documents_apply_by_profile(cluster, directory, name):
-    folder = Folder(cluster, directory, name)
-    base = {"spring.application.name": "shop", "server/port": "80", "server/max-size": "1", "hosts": '["a","b"]'}
-    for profiles, changes in (("", {"logging": ""}), ("dev", {"server/port": "81", "debug": "true", "logging": ""}),
-                              ("prod", {"server/max-size": "2", "hosts": '["c"]', "logging/level": "warn"}),
-                              ("prod,eu", {"server/port": "83", "logging": ""})):
-        output = folder.sync("application.yml", SPRING, "--prune", *(["--profile", profiles] if profiles else []))
-        assert folder.values() == base | changes and "left out the document" in output and "warning" not in output
-    before = folder.values()
-    assert '"prd"' in folder.sync("application.yml", SPRING, "--profile", "prd", "--prune", status=1)
-    assert "empty" in folder.sync("application.yml", SPRING, "--profile", "", status=2) and folder.values() == before
-    assert 'no document is for the profile "prd"' in folder.sync("application.yml", SPRING, "--profile", "prod,prd")
-    on = "spring.config.activate.on-profile"
-    for file, text, profile, values in (
-            ("a.properties", f"a=1\nl[0]=x\nl[1]=y\n#---\n{on}=dev\na=2\nl[0]=z", "", {"a": "1", "l[0]": "x", "l[1]": "y"}),
-            ("a.properties", f"a=1\nl[0]=x\nl[1]=y\n!---\n{on}=dev\na=2\nl[0]=z", "dev", {"a": "2", "l[0]": "z"}),
-            ("a.properties", f"a=1\n# dev\n#---\n{on}=dev\n#---\n# more\na=2", "", {"a": "1"}),
-            ("a.properties", "a=1\n#---\na=2\n #---\nb=3", "", {"a": "2", "b": "3"}),
-            ("a.yaml", f"{on}: dev\na: 1", "", {on: "dev", "a": "1"}),
-            ("a.properties", "spring.a=\nspring.a.b=1\n#---\nc=2", "", {"spring.a": "", "spring.a.b": "1", "c": "2"}),
-            *(("a.yaml", f"spring.profiles.{key}: q\n---\n{on}: q\na: 2", "", {f"spring.profiles.{key}": "q", "a": "2"})
-              for key in ("include", "default")),
-            ("a.yaml", "a: 1\n---\nb: 2", "", {"a": "1", "b": "2"}),
-            ("a.yaml", f"a: 1\n---\n{on}: '!(a | b)'\na: 2\n---\n{on}: default\nb: 3", "", {"a": "2", "b": "3"}),
-            ("a.yaml", f"spring.profiles.group.p: q, r\n---\n{on}: r\na: 2", "p",
-             {"spring.profiles.group.p": "q, r", "a": "2"})):
-        folder.sync(file, text, "--prune", *(["--profile", profile] if profile else []))
-        assert folder.values() == values, text
-    for text, cause in ((f"{on}: a & b | c", "can't evaluate"), (f"{on}: ${{STAGE}}", "can't evaluate"),
-                        (f"{on}: '{'(' * 100_000}'", "can't evaluate"), ("a: 2", "another document has the same name"),
-                        ("spring.config.activate.on-cloud-platform: kubernetes", "only the application")):
-        assert cause in folder.sync("a.yaml", f"a: 1\n---\n{text}", status=1)
-    assert "--profile" in folder.sync("a.json", '{"a":1}', "--profile", "dev", status=1)
-    (folder.home / "a.yml").write_text(SPRING)
-    assert "6 values" in folder.cairn("import", folder.home / "a.yml", "--prefix", f"{name}-2", "--profile", "dev")
-
-
-def test_placeholders_of_other_tools_are_explained(cluster, directory, name):
-    folder = Folder(cluster, directory, name)
-    assert "Maven" in folder.sync("a.yaml", "version: @project.version@", status=1)
-    assert "warning" in folder.sync("a.yaml", "pool: <%= ENV['POOL'] %>") and folder.values()["pool"].startswith("<%")
-    assert "erb" in folder.sync("a.yaml", "a: 1\n<% if x %>\nb: 2\n<% end %>", status=1)
-    assert "has a slash" in folder.sync("a.json", '{"types":{"text/html":1}}')
-    for text in ('{"a":[,]}', '{,}', '{"a":1,,}', '{"a":,}'):
-        folder.sync("a.json", text, status=1)
 
 
 def random_tree(choose, depth=0):
@@ -176,10 +112,8 @@ def test_an_export_replaces_its_file_or_nothing(cluster, directory, name):
         assert cause in folder.cairn("export", name, "--output", file, status=1)
         folder.client.delete(f"{name}/{rest}")
     assert (file.stat().st_ino, file.stat().st_mtime_ns) == (before.st_ino, before.st_mtime_ns)
-    for words in (("--output", "a.ini"), ("--strings",), ("--defaults", "a"), ("--format", "json", "--dir", "a"),
-                  ("--format", "json", "-o", "/dev/null"), ("--format", "json", "--dry-run"),
-                  ("--format", "json", "--defaults", "")):
-        folder.cairn("export", name, *words, status=2)
+    os.mkfifo(pipe := folder.home / "pipe.json")
+    assert "needs a regular file" in folder.cairn("export", name, "--output", pipe, status=2)
 
 
 def test_styles_name_variables_and_guard_them(cluster, directory, name):

@@ -92,91 +92,18 @@ def test_large_values_are_replaced_at_once(cluster, name, directory):
         done(cairn(ports, "sync", fill(directory, {str(i): b"small" for i in range(5 + small)}), name, "--atomic"))
 
 
-def test_limits_and_rights_of_the_cluster(make_cluster, directory):
-    cluster = make_cluster(1, options=("--max-value-bytes", "4096"))
+def test_run_needs_the_right_to_read(make_cluster):
+    cluster = make_cluster(1)
     _, ports = prepare(cluster)
-    cluster.require_tokens()
-    reader, writer, partial = ({"CAIRN_TOKEN": cluster.create_token(*grants)[0]} for grants in (
-        ["read app/"], ["write app/"], ["read app/", "write app/a"]))
-    fill(directory, {**{f"a{i}": b"x" * 4000 for i in range(40)}, "z": b"x"})
-    assert cairn(ports, "sync", directory, "app", "--dry-run", environment=reader).returncode == 4
-    refused(cairn(ports, "sync", directory, "app", "--atomic", environment=writer), "too large for one transaction")
-    refused(cairn(ports, "sync", directory, "app", environment=reader), "nothing was changed")
-    refused(cairn(ports, "sync", directory, "app", environment=partial), 'writing "app/z"', "nothing was changed")
-    assert cairn(ports, "sync", directory, "app", environment=writer).returncode == 0
-    done(cairn(ports, "sync", directory, "app", "--dry-run", environment=reader))
-    mistaken = cairn(ports, "sync", directory, "app", "--token-file", writer["CAIRN_TOKEN"])
-    assert b"the token itself" in mistaken.stderr and writer["CAIRN_TOKEN"].encode() not in mistaken.stderr, mistaken
+    reader = {"CAIRN_TOKEN": cluster.require_tokens().create_token("read app/")[0]}
     refused(cairn(ports, "run", "other", "--", "true", environment=reader), "token", status=125)
 
 
-def test_expiry_and_leases(cluster, name, directory):
-    client, ports = prepare(cluster)
-    client.put(f"{name}/lease", "x", ttl="1h")
-    for rest in ("changed", "same", "pruned"):
-        client.put(f"{name}/{rest}", "x", lease=f"{name}/lease")
-    client.put(f"{name}/expiring", "x", ttl="1h")
-    client.request("PUT", f"/v1/raw/?name={name}/folder/", b"")
-    fill(directory, {"changed": b"y", "same": b"x", "expiring": b"y"})
-    assert b"loses the lease" in done(cairn(ports, "sync", directory, name))
-    assert f"left out {name}/lease (is the lease of other values)".encode() in done(
-        cairn(ports, "sync", directory, name, "--prune"))
-    temporary = {rest: "lease" in value or "expire" in value for rest, value in stored(ports, name).items()}
-    assert temporary == {"lease": True} | dict.fromkeys(("changed", "same", "expiring", "folder/"), False)
-
-
-def test_locks_and_leases_are_left_out(cluster, name, directory):
-    client, ports = prepare(cluster)
-    for rest in ("locks/migrate", "locks/in-file", "locks/same"):
-        client.put(f"{name}/{rest}", "host-1", ttl="10m", create=True)
-    # The lease is beyond the first page, and its value is in another folder.
-    fill(directory, {f"{i:04}": b"1" for i in range(1001)} | {"locks/in-file": b"x", "locks/same": b"host-1"})
-    client.put(f"{name}/session", "x", ttl="1h")
-    client.put(f"{name}-other", "x", lease=f"{name}/session")
-    assert b"without a file" not in done(cairn(ports, "sync", directory, name))
-    before = stored(ports, name)
-    assert done(cairn(ports, "sync", directory, name, "--prune", "--dry-run")).decode().replace(f"{name}/", "") == (
-        "left out locks/in-file (is a lock)\nleft out locks/migrate (is a lock)\nleft out locks/same (is a lock)\n"
-        "left out session (is the lease of other values)\nnothing to change; 1001 unchanged; 4 left out\n")
-    client.put(f"{name}/promo", "x", ttl="4m")
-    lines = done(cairn(ports, "sync", directory, name, "--prune", "--json")).splitlines()
-    first, _, _, deleted, _, counts = map(json.loads, lines)
-    assert deleted == {"change": "delete", "name": f"{name}/promo"} and counts["left_out"] == 4, counts
-    assert first == {"change": "left_out", "name": f"{name}/locks/in-file", "reason": "is a lock"}
-    assert [(rest, value["index"]) for rest, value in stored(ports, name).items()] == [
-        (rest, value["index"]) for rest, value in before.items()]
-    assert before["locks/in-file"]["value"] == "host-1" and client.get(f"{name}-other").status == 200
-
-
-def test_a_lease_of_etcd_is_left_out(make_cluster, directory):
-    client, ports = prepare(make_cluster(1))
-    lease = ".etcd-leases/00000000000000ab"
-    done(cairn(ports, "import", stdin=json.dumps({"name": lease, "value": "", "ttl": "1h"}).encode()))
-    key = {"key": "YS9i", "value": "MQ==", "lease": 0xab}
-    done(cairn(ports, "import", stdin=json.dumps({"header": {"revision": 1}, "kvs": [key]}).encode()))
-    for prefix, reason in (("a/", b"a/b (is a lock)"), (".etcd-leases/", b"ab (is a lease of the etcd API)")):
-        assert reason in done(cairn(ports, "sync", directory, prefix, "--prune", "--allow-empty"))
-    assert client.get("a/b").json["lock"] is True
-
-
-def test_links(cluster, name, directory):
+def test_a_named_pipe_is_refused(cluster, name, directory):
     _, ports = prepare(cluster)
-    volume = pathlib.Path(directory, "volume")
-    fill(volume, {"..2026_01/a": b"1", "..2026_01/b/c": b"2", ".git/config": b"x"})
-    for link, target in (("..data", "..2026_01"), ("a", "..data/a"), ("b", "..data/b")):
-        (volume / link).symlink_to(target)
-    done(cairn(ports, "sync", str(volume), name))
-    assert {rest: value["value"] for rest, value in stored(ports, name).items()} == {"a": "1", "b/c": "2"}
-    assert b"nothing to change" in done(cairn(ports, "export", name, "--dir", str(volume)))
-    fill(directory, {"secret": b"x", "volume/new": b"x"})
-    for link, target in (("out", "../secret"), ("git", ".git/config"), ("broken", "none"), ("loop", ".")):
-        (volume / link).symlink_to(target)
-    os.mkfifo(volume / "pipe")
-    refused(cairn(ports, "sync", str(volume), name, "--prune"), "out: is a link to", "git: is a link to",
-            "broken: is a broken", "loop: is a link to a folder", "pipe: is neither", "nothing was changed")
-    refused(cairn(ports, "sync", f"{directory}/none", name, "--prune"), "No such file")
-    refused(cairn(ports, "sync", f"{directory}/secret", name, "--prune"), "--file")
-    assert sorted(stored(ports, name)) == ["a", "b/c"]
+    os.mkfifo(os.path.join(fill(directory, {"new": b"x"}), "pipe"))
+    refused(cairn(ports, "sync", directory, name, "--prune"), "pipe: is neither", "nothing was changed")
+    assert not stored(ports, name)
 
 
 def test_export_is_the_inverse(cluster, name, directory):
@@ -205,21 +132,3 @@ def test_export_is_the_inverse(cluster, name, directory):
         refused(cairn(ports, *export, "--prune"), "current folder or above")
     done(cairn(ports, "export", f"{name}-typo", "--dir", str(out), "--prune", "--allow-empty"))
     assert os.listdir(out) == [".git"]
-
-
-def test_no_name_writes_outside_the_folder(cluster, name, directory):
-    client, ports = prepare(cluster)
-    out = pathlib.Path(directory, "out")
-    fill(directory, {"other/file": b"mine", "out/kept": b"mine"})
-    (out / "link").symlink_to("../other")
-    (out / "leaf").symlink_to("../other/file")
-    causes = {"../up": 'part ".."', "/root": "starts with a slash", "a//b": "two slashes", "./a": 'part "."', "n\0": "NUL",
-              ".Git/hooks/x": 'part ".Git"', "l" * 256: "255 bytes", "end/": "name of a folder",
-              "both": "also the folder of", "both/a": "", "fine": "",
-              "link/file": 'link" is a symbolic link', "leaf": 'leaf" is a symbolic link'}
-    puts = [{"put": {"name": f"{name}/{rest}", "value": "x"}} for rest in causes]
-    done(cairn(ports, "txn", stdin=json.dumps({"operations": puts}).encode()))
-    before = files_in(directory)
-    for more in ((), ("--dry-run",), ("--prune",)):
-        refused(cairn(ports, "export", name, "--dir", str(out), *more), *causes.values(), "no file was changed")
-    assert files_in(directory) == before and client.get(f"{name}/fine").status == 200

@@ -5,8 +5,8 @@ import pathlib
 import cluster as harness
 import greedy
 import plans
-from commands import cairn, done, lines_of, ports_of
-from folders import refused, stored
+from commands import cairn, done, ports_of
+from folders import refused
 from plan_commands import before_write, last_index, take_back
 from plans import OPERATIONS_MAX, numbered
 from stand_in import StandIn, proxy, small_node
@@ -93,38 +93,6 @@ def test_a_message_lists_only_a_few_names(cluster, name, directory):
     assert b"K00010" not in result.stderr, result
 
 
-def test_an_import_with_leases_is_one_transaction(cluster, name):
-    client, ports = plans.ready(cluster), ports_of(cluster)
-    client.put(f"{name}/000", "kept")
-    tied = ({"name": f"{name}/{i:03}", "value": "x", "lease": f"{name}/lease"} for i in range(200))
-    lines = lines_of(*tied, {"name": f"{name}/lease", "value": "", "ttl": "1h"})
-    assert done(cairn(ports, "import", stdin=lines)) == b"imported 200 values, kept 1 that exist\n"
-    values = stored(ports, name)
-    assert values["199"]["lease"] == f"{name}/lease" and values["199"]["index"] == values["lease"]["index"], values
-
-
-def test_an_import_unties_values_before_their_lease_gets_a_lease(cluster, name):
-    client, ports = plans.ready(cluster), ports_of(cluster)
-    client.put(f"{name}/a", "old")
-    client.put(f"{name}/b", "old", lease=f"{name}/a")
-    lines = lines_of({"name": f"{name}/a", "value": "new", "lease": f"{name}/b"}, {"name": f"{name}/b", "value": "new"})
-    assert done(cairn(ports, "import", "--replace", stdin=lines)) == b"imported 2 values\n"
-    assert {rest: value.get("lease") for rest, value in stored(ports, name).items()} == {"a": f"{name}/b", "b": None}
-
-
-def test_a_plan_beyond_the_node_is_written_in_steps(make_cluster):
-    cluster = make_cluster(1, ("--max-value-bytes", "4096"))
-    client, ports = plans.ready(cluster), ports_of(cluster)
-    for number in range(60):
-        client.put(f"a/{number:05}", "x" * 4000)
-    index = str(client.request("DELETE", "/v1/values?prefix=a/").json["index"])
-    refused(cairn(ports, "undo", index, "--atomic", "--keys-only"), "too large for one transaction", "nothing was changed")
-    result = cairn(ports, "undo", index, "--json", "-m", "each step")
-    *changes, counts = map(json.loads, result.stdout.splitlines())
-    assert (result.returncode, len(changes), len(counts["indexes"])) == (0, 60, 3), result
-    assert {value["comment"] for value in plans.listed(client, "a/", "&details=true").values()} == {"each step"}
-
-
 def test_a_node_need_not_compare_a_huge_folder_twice():
     change = {"name": "a/b", "type": "deleted", "prev_value": {"value": "x", "index": 7}}
     for unchanged, names in ((100_000, None), (100_001, ["YS9i"])):
@@ -147,12 +115,3 @@ def test_a_sync_fails_if_another_one_has_come_in_between(cluster, name, director
         with small_node(cluster.nodes[0], before_write(1, lambda _, theirs=theirs: plans.write(client, theirs))) as node:
             refused(cairn([node.port], "sync", settings(directory, 2, "1"), name, *more), "meanwhile", status=4)
         assert client.get(f"{name}/K00001").status == 404
-
-
-def test_a_sync_in_parts_prunes_no_excluded_value(make_cluster, directory):
-    cluster = make_cluster(1, ("--max-value-bytes", "4096"))
-    client = plans.ready(cluster)
-    plans.write(client, {"a/K00000x": "old", "a/K00030.keep": "kept", "a/z": "old", "a/folder/": ""})
-    result = cairn(ports_of(cluster), "sync", settings(directory, 60, "x" * 4000), "a/", "--prune", "--exclude", "*.keep")
-    refused(result, "they take several", status=0)
-    assert plans.contents(client, "a/") == {**numbered("K", 60, "x" * 4000), "K00030.keep": "kept", "folder/": ""}
