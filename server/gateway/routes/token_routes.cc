@@ -92,6 +92,7 @@ Result<void> take_binding(const nlohmann::json& issuer, const nlohmann::json& cl
     const auto is_scalar = [](const nlohmann::json& value) {
         return value.is_string() || value.is_number_integer() || value.is_boolean();
     };
+    // NOLINTNEXTLINE(readability-container-size-empty): empty() is false for every JSON string
     if (!issuer.is_string() || issuer == "" || !claims.is_object() || claims.contains("") ||
         !std::all_of(claims.begin(), claims.end(), is_scalar)) {
         return invalid(
