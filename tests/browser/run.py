@@ -26,6 +26,7 @@ CLIENT = os.path.join(TOP, "server", "client", "javascript")
 DASHBOARD = os.path.join(TOP, "server", "dashboard")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster", "harness")]
 import cluster as clusters  # noqa: E402
+import cpu_time  # noqa: E402
 import issuers  # noqa: E402
 import npm_packages  # noqa: E402
 import path_proxy  # noqa: E402
@@ -189,7 +190,7 @@ def play(options, part, parts, watchdog):
                        PART=str(part), PARTS=str(parts), SKIP=str(watchdog.begun), DASHBOARD=bundled(clusters.binary),
                        REPOSITORY=clusters.ROOT, CHROMIUM=options.browser, REQUIRE_TOOLS="true" if options.require_tools else "",
                        SCREENSHOTS=os.path.abspath(options.screenshots) if options.screenshots else "")
-    nodes = Nodes()
+    nodes, meter = Nodes(), cpu_time.Meter()
     script = subprocess.Popen(["node", "scenarios.mjs"], cwd=options.work, env=environment, text=True,
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     try:
@@ -197,6 +198,8 @@ def play(options, part, parts, watchdog):
             if line.startswith("{"):
                 print(json.dumps(answer_to(json.loads(line), nodes, watchdog)), file=script.stdin, flush=True)
                 continue
+            if line.startswith("PASS "):
+                line = line.removesuffix(")\n") + f", {meter.lap()})\n"
             print(line, end="", flush=True)
             if line.startswith(("PASS ", "FAIL ", "SKIP ")):
                 watchdog.end(Results.of(line[:4]))

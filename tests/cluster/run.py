@@ -41,6 +41,7 @@ sys.path[:0] = [os.path.join(HERE, "harness"), HERE, os.path.dirname(HERE)]
 # pylint: disable=wrong-import-position
 import cluster as harness  # noqa: E402
 import contract  # noqa: E402
+import cpu_time  # noqa: E402
 import leaks  # noqa: E402
 import previous_version  # noqa: E402
 import standstill  # noqa: E402
@@ -83,6 +84,7 @@ class Fixtures:
         self.shared = None
         self.own = []
         self.directories = []
+        self.meter = cpu_time.Meter()
 
     def give(self, test, transport):
         makers = {"cluster": self.cluster, "etcd_cluster": lambda: self.cluster(etcd=True),
@@ -212,7 +214,8 @@ def try_test(test, transport, label, fixtures, watch, limit):
     why = problems[0].splitlines()[-1] if problems else skipped
     if stood_still:
         why = f"the machine stood still for {stood_still:.1f} s; {why}"
-    print(f"{verdict} {label} ({time.monotonic() - began:.2f} s){f': {why}' if why else ''}", flush=True)
+    times = f"{time.monotonic() - began:.2f} s, {fixtures.meter.lap()}"
+    print(f"{verdict} {label} ({times}){f': {why}' if why else ''}", flush=True)
     return None if stood_still else Results.of(verdict)
 
 
