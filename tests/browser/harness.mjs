@@ -79,15 +79,43 @@ const chromium_arguments = [
   "--disable-sync",
 ];
 
+/** A long run keeps Chromium's defaults, because it measures times. Screenshots need the pixels. */
+const saves_cpu = !is_long_run && !process.env.SCREENSHOTS;
+
+/** These leave out work that changes nothing for a page's scripts, layout or input. */
+const cpu_saving_arguments = [
+  // Pages live for seconds, so the slowest compiler, code caches and background parsers don't repay their cost.
+  "--js-flags=--no-turbofan",
+  "--disable-features=LocalCompileHints,ScriptStreaming,BackgroundResourceFetch,ThreadedPreloadScanner,ThreadedBodyLoader",
+  // Each context starts one process of its own instead of two or three.
+  "--disable-site-isolation-trials",
+  "--disable-features=SpareRendererForSitePerProcess,RenderDocument",
+  // Requests and frames pass fewer processes.
+  "--enable-features=NetworkServiceInProcess2",
+  "--in-process-gpu",
+  // Without memory for tiles, pages are laid out and painted, but not rasterized.
+  "--force-gpu-mem-available-mb=0",
+  // This hardens Chromium's own allocator.
+  "--disable-features=PartitionAllocBackupRefPtr",
+];
+
 /** run.py has looked for the browser. Returns null if there is none. */
 export async function openBrowser() {
-  const executablePath = process.env.CHROMIUM;
-  return executablePath ? chromium.launch({ executablePath, args: chromium_arguments }) : null;
+  if (!process.env.CHROMIUM) return null;
+  return chromium.launch({
+    executablePath: `${process.env.REPOSITORY}/tests/browser/join_features`,
+    args: [...chromium_arguments, ...(saves_cpu ? cpu_saving_arguments : [])],
+  });
 }
 
-/** A page whose own errors, refused scripts and requests to anywhere else are faults of the test. */
-export async function openPage(browser, url, allowed_origins, options = {}) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 860 }, ...options });
+/**
+ * A page whose own errors, refused scripts and requests to anywhere else are faults of the test.
+ * `prepare` gets the page before it loads. The other options are those of Playwright's context.
+ */
+export async function openPage(browser, url, allowed_origins, { prepare, ...options } = {}) {
+  // Each click would start a transition of several frames. Firefox ESR can't emulate the setting.
+  const motion = saves_cpu && browser.browserType() === chromium ? { reducedMotion: "reduce" } : {};
+  const context = await browser.newContext({ viewport: { width: 1280, height: 860 }, ...motion, ...options });
   const page = await context.newPage();
   page.setDefaultTimeout(patience_ms);
   const faults = [];
@@ -101,6 +129,7 @@ export async function openPage(browser, url, allowed_origins, options = {}) {
     const { origin, protocol } = new URL(request.url());
     if (protocol.startsWith("http") && !allowed_origins.includes(origin)) faults.push(`asked ${request.url()}`);
   });
+  await prepare?.(page);
   await page.goto(url);
   return { page, faults, context };
 }
@@ -152,7 +181,7 @@ export async function watchCopies(page) {
 /** Makes the page see a cluster with small transactions, so that a few values take several steps. */
 export async function limitOperations(page, limit = 128) {
   // In the page, because a request passes only one of Playwright's routes.
-  await page.addInitScript((limit) => {
+  const install = (limit) => {
     const send = window.fetch;
     let changes = 0;
     window.fetch = async (url, init) => {
@@ -165,8 +194,9 @@ export async function limitOperations(page, limit = 128) {
       changes = (request.steps === true ? 0 : changes) + plan.changes.length;
       return new Response(JSON.stringify({ ...plan, needs_steps: changes > limit }), response);
     };
-  }, limit);
-  await page.reload();
+  };
+  await page.addInitScript(install, limit);
+  await page.evaluate(install, limit);
 }
 
 /** `handle` gets each undo, revert, copy, rename and sync that is no dry run. Returns a function that ends this. */

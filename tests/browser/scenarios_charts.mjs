@@ -7,19 +7,25 @@ const samplesOf = async (base, query = "") => (await (await fetch(`${base}/metri
 /** Returns the legend's figures for each moment of a chart, oldest first, as the mouse finds them. */
 async function figuresOverTime(page, title) {
   const chart = page.locator(".chart", { hasText: title });
-  await chart.scrollIntoViewIfNeeded();
-  const box = await chart.locator(".u-over").boundingBox();
-  const moments = new Map();
-  for (let x = 1; x < box.width; x += 6) {
-    await page.mouse.move(box.x + x, box.y + box.height / 2);
-    const [time, ...figures] = await chart.locator("time, .legend b").allTextContents();
-    if (/\d:\d/.test(time)) moments.set(time, figures);
-  }
+  await chart.locator(".u-over").hover();
+  // The page makes the other moves itself, because each real move costs a frame.
+  const found = await chart.evaluate(async (own) => {
+    const plot = own.querySelector(".u-over");
+    const { left, right, top, bottom } = plot.getBoundingClientRect();
+    const moments = new Map();
+    for (let clientX = left + 1; clientX < right; clientX += 6) {
+      plot.dispatchEvent(new MouseEvent("mousemove", { clientX, clientY: (top + bottom) / 2, bubbles: true }));
+      await new Promise((rendered) => setTimeout(rendered));
+      const [time, ...figures] = Array.from(own.querySelectorAll("time, .legend b"), ({ textContent }) => textContent);
+      if (/\d:\d/.test(time)) moments.set(time, figures);
+    }
+    return [...moments.values()];
+  });
   await page.mouse.move(0, 0);
-  return [...moments.values()];
+  return found;
 }
 
-/** From now on, the page can't collect figures of its own. */
+/** The page can't collect figures of its own. */
 const withoutLiveFigures = (page) => page.route("**/metrics?*", (route) => route.abort());
 
 scenario("charts: they begin with the time before the page was opened, and a restart is a gap", async (browser) => {
@@ -32,10 +38,7 @@ scenario("charts: they begin with the time before the page was opened, and a res
   await ask({ do: "kill", node: 3 });
   await ask({ do: "start", node: 3 });
   await until("samples after the restart", async () => (await samplesOf(cluster.bases[3])).length >= 2);
-  const { page, close } = await open(browser, cluster, "#/values");
-  await withoutLiveFigures(page);
-  await page.goto(`${cluster.base}/#/cluster`);
-  await page.reload();
+  const { page, close } = await open(browser, cluster, "#/cluster", { prepare: withoutLiveFigures });
   await page.getByText(/^Requests per second \(not all nodes until/).waitFor();
   await until("node 3 only after its restart", async () => {
     const known = (await figuresOverTime(page, "Memory")).map((figures) => figures.map((text) => Number(text !== "–")).join(""));
@@ -62,10 +65,7 @@ scenario("charts: the survivors of a leader tell its election, their lag and the
     const now = await clusterOf(base);
     return ![0, leader].includes(now.leader) && now;
   });
-  const { page, close } = await open(browser, { ...cluster, base }, "#/values");
-  await withoutLiveFigures(page);
-  await page.goto(`${base}/#/cluster`);
-  await page.reload();
+  const { page, close } = await open(browser, { ...cluster, base }, "#/cluster", { prepare: withoutLiveFigures });
   const changes = page.getByRole("list", { name: "Recent changes" });
   for (const text of [`Election: term ${elected.term}`, `Node ${other} restarted`]) await changes.getByText(text).waitFor();
   await changes.getByText(`Node ${elected.leader} became leader`).first().waitFor();
@@ -77,9 +77,8 @@ scenario("charts: the survivors of a leader tell its election, their lag and the
 
 scenario("charts: without recorded figures they begin empty, and then fill", async (browser) => {
   const cluster = await startCluster(1);
-  const { page, close } = await open(browser, cluster);
-  await page.route("**/metrics/recent*", (route) => route.fulfill({ status: 404, json: { code: "not_found" } }));
-  await page.reload();
+  const prepare = (page) => page.route("**/metrics/recent*", (route) => route.fulfill({ status: 404, json: { code: "not_found" } }));
+  const { page, close } = await open(browser, cluster, "", { prepare });
   await until("a figure", async () => (await figuresOverTime(page, "Memory")).some(([memory]) => /\d/.test(memory)));
   await close();
 });
@@ -92,9 +91,7 @@ scenario("charts: a store's page begins with the requests of that store", async 
     await Promise.all([send("PUT", "/v1/values/a?store=shop", { value: "x" }), fetch(`${cluster.base}/v1/values/a`)]);
     return (await samplesOf(cluster.base, "?store=shop")).filter(({ store }) => store?.writes_per_second > 0).length >= 3;
   });
-  const { page, close } = await open(browser, cluster, "#/cluster?store=shop");
-  await withoutLiveFigures(page);
-  await page.reload();
+  const { page, close } = await open(browser, cluster, "#/cluster?store=shop", { prepare: withoutLiveFigures });
   await until("the earlier writes", async () => (await figuresOverTime(page, "Requests per second")).some(([writes]) => parseFloat(writes) > 0));
   await close();
 });

@@ -266,11 +266,10 @@ scenario("Escape closes a value from the moment it is shown", async (browser) =>
 
 scenario("without storage the page works; another theme keeps the charts", async (browser) => {
   const cluster = await startCluster(1);
-  const { page, close } = await open(browser, cluster, "", { colorScheme: "dark" });
-  await page.addInitScript(() => {
+  const prepare = (page) => page.addInitScript(() => {
     Object.defineProperty(window, "localStorage", { get: () => { throw new Error("refused"); } });
   });
-  await page.reload();
+  const { page, close } = await open(browser, cluster, "", { colorScheme: "dark", prepare });
   await page.locator(".card").waitFor();
   await page.getByRole("button", { name: "Switch to light theme" }).click();
   equal(await page.evaluate(() => document.documentElement.dataset.theme), "light", "theme");

@@ -279,6 +279,7 @@ scenario("client locks: a page with ten waiting locks keeps its connections for 
       const began = performance.now();
       await window.cairn.get("own");
       slowest = Math.max(slowest, performance.now() - began);
+      await new Promise((done) => setTimeout(done, 50));
     }
     return slowest;
   }, { ttl: `${ttl}ms` }), Math.round(1500 * slowness));
