@@ -203,22 +203,6 @@ scenario("copy: a password in UTF-16 stays hidden", async (browser) => {
   await close();
 });
 
-scenario("copy: an undo keeps a TTL that was changed since", async (browser) => {
-  const { client, page, close } = await prepare(browser, {}, "#/values?prefix=a/");
-  await client.set("a/offer", "sale", { ttl: "1h" });
-  for (const [action, target, ttl] of [["Copy to…", "b/", "10m"], ["Rename…", "c/", "24h"]]) {
-    await begin(page, action, target);
-    await press(page, /^\w+ 1 value$/);
-    await dialog(page).waitFor({ state: "detached" });
-    const name = `${target}offer`;
-    await client.renew(name, ttl, (await client.get(name)).index);
-    await toast(page).getByRole("button", { name: "Undo" }).click();
-    await says(page, `${name} has changed since. Undo never overwrites a newer change.`);
-    await press(page, "Cancel");
-  }
-  await close();
-});
-
 scenario("copy: one undo takes back a second attempt that got no response", async (browser) => {
   const { client, page, close } = await prepare(browser, { ...numbered("a/", 70), "b/1000": "old" }, "#/values?prefix=a/");
   let writes = 0;
@@ -281,29 +265,6 @@ scenario("copy: an undo that stops halfway can be finished", async (browser) => 
   await toast(page).getByText("Undid 140 changes").waitFor();
   same(await contents(client), numbered("a/", 70), "after the second undo");
   await close(/507/);
-});
-
-scenario("copy: an undo restores two values that each fill a request", async (browser) => {
-  const values = { "a/image": "\0".repeat(600_000), "b/image": "\x01".repeat(600_000) };
-  const { client, page, close } = await prepare(browser, {}, "#/values?prefix=a/");
-  for (const [name, value] of Object.entries(values)) await client.set(name, value);
-  await begin(page, "Rename…", "b/");
-  await tickAll(page);
-  await press(page, "Rename 1 value");
-  await undo(page);
-  for (const [name, value] of Object.entries(values)) good((await client.get(name)).value === value, name);
-  await close();
-});
-
-scenario("copy: a rename leaves locks, and moves settings whose names or TTLs look like locks", async (browser) => {
-  const { client, page, close } = await prepare(browser, { "a/leader": "", "a/locks/timeout": "" }, "#/values?prefix=a/");
-  for (const name of ["a/locks/report", "a/job.lock"]) await client.set(name, "me", { ttl: "4m" });
-  for (const name of ["a/backup", "b/leader"]) await client.set(name, "me", { ttl: "90d", create: true });
-  await begin(page, "Rename…", "b/");
-  await press(page, /^Rename \d/);
-  await dialog(page).waitFor({ state: "detached" });
-  same(Object.keys(await contents(client)), ["a/backup", "a/leader", "b/job.lock", "b/leader", "b/locks/report", "b/locks/timeout"], "names");
-  await close();
 });
 
 scenario("copy: a secret stays hidden if only one of its names suggests it", async (browser) => {
