@@ -2,7 +2,8 @@
 """Runs the cluster tests: every function test_… in the files TOPIC/test_*.py. What they share is in harness/.
 
 A test asks for what it needs by the names of its parameters:
-  cluster       three running nodes, shared by the tests of one file (made anew after a failure)
+  cluster       three running nodes, shared by the tests of one file (made anew after a failure); only one
+                node if the file sets ONE_NODE_IS_ENOUGH = True, unless the run is long
   etcd_cluster  the same with the etcd API
   token_cluster the same with the etcd API and authentication; a file uses only one of the three
   make_cluster  a function (size=3, options=(), start=True, etcd=False) that makes a cluster of the test's own
@@ -39,15 +40,16 @@ sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "harness"), HERE, os.path.dirname(HERE)]
 # pylint: disable=wrong-import-position
+import client  # noqa: E402
 import cluster as harness  # noqa: E402
 import contract  # noqa: E402
 import cpu_time  # noqa: E402
 import leaks  # noqa: E402
+import once  # noqa: E402, F401
 import previous_version  # noqa: E402
 import standstill  # noqa: E402
 import tiers  # noqa: E402
 import tmpfs  # noqa: E402
-from client import TRANSPORTS  # noqa: E402
 from program import MissingTool  # noqa: E402
 from results import Results  # noqa: E402
 from watchdog import Watchdog, end_with_parent  # noqa: E402
@@ -63,6 +65,7 @@ LONGEST = (  # begin first
 ALONE = (  # their floods would delay others, or they measure waits that others would cause
     "test_limits", "test_stalls", "test_memory", "test_two_teams", "test_large_answers", "test_store_memory",
     "test_long_requests")
+QUICK_STARTS = {"TCELL_MINIMIZE": "1"}  # or each rclone first fills a table of all Unicode characters
 
 selected_tiers = ()  # main() sets both
 requires_tools = False
@@ -80,8 +83,8 @@ def on_alarm(_signal, _frame):
 class Fixtures:
     """What one file's tests are given, and its end."""
 
-    def __init__(self):
-        self.shared = None
+    def __init__(self, shared_size):
+        self.shared, self.shared_size = None, shared_size
         self.own = []
         self.directories = []
         self.meter = cpu_time.Meter()
@@ -96,7 +99,7 @@ class Fixtures:
 
     def cluster(self, etcd=False, tokens=False):
         if self.shared is None:
-            self.shared = new_cluster(etcd=etcd)
+            self.shared = new_cluster(self.shared_size, etcd=etcd)
             self.shared.start()
             if tokens:
                 self.shared.require_tokens()
@@ -161,7 +164,7 @@ def variants(test, label, store):
     label += f"[{store}]" if store else ""
     if "transport" not in inspect.signature(test).parameters:
         return [(label, None)]
-    return [(f"{label}[{transport}]", transport) for transport in TRANSPORTS]
+    return [(f"{label}[{transport}]", transport) for transport in client.TRANSPORTS]
 
 
 def run_test(test, transport, label, fixtures, watch, watchdog):
@@ -242,9 +245,14 @@ def tier_of(test, transport, store):
     return max(own, test.store_variant, key=tiers.ALL.index) if store else own
 
 
+def names_in(file_name):
+    return vars(importlib.import_module(f"{topics()[file_name]}.{file_name}"))
+
+
 def wanted_tests(file_name, pattern):
-    module = importlib.import_module(f"{topics()[file_name]}.{file_name}")
-    return [(label, test, transport, store) for store in (None, OTHER_STORE) for name, test in vars(module).items()
+    if "::" in pattern and not file_name.endswith(pattern.partition("::")[0]):
+        return []  # importing all files takes seconds
+    return [(label, test, transport, store) for store in (None, OTHER_STORE) for name, test in names_in(file_name).items()
             if name.startswith("test_") and inspect.isfunction(test)
             for label, transport in variants(test, f"{file_name}::{name}", store)
             if pattern in label and tier_of(test, transport, store) in selected_tiers]
@@ -252,7 +260,7 @@ def wanted_tests(file_name, pattern):
 
 def run_file(file_name, pattern, watch, watchdog):
     sys.stdout.reconfigure(line_buffering=True)  # the process may be killed
-    fixtures = Fixtures()
+    fixtures = Fixtures(1 if names_in(file_name).get("ONE_NODE_IS_ENOUGH") and not harness.is_long_run else 3)
     try:
         for label, test, transport, store in wanted_tests(file_name, pattern)[watchdog.begun:]:
             if store != harness.store:
@@ -324,8 +332,11 @@ def main():
     harness.slowness = arguments.slowness
     harness.is_long_run = arguments.long
     selected_tiers, requires_tools = tiers.selected(arguments), arguments.require_tools
+    if not arguments.long and arguments.tier not in tiers.NIGHTLY:
+        client.pause_seconds_max = 0.1
     if not os.access(harness.binary, os.X_OK):
         sys.exit(f"no program at {harness.binary}")
+    os.environ.update(QUICK_STARTS)
     signal.signal(signal.SIGALRM, on_alarm)
     signal.signal(signal.SIGTERM, on_terminate)
     contract.use(harness.openapi_document())

@@ -13,7 +13,7 @@ import whole_readers
 from audit_log import AuditLog
 from plans import OPERATIONS_MAX, changes_at, contents, listed, numbered, operations_for, ready, transact, write
 from program import needs
-from python_programs import SOURCE
+from python_programs import COMPILED
 from stores import eventually, expect
 from stream_socket import Socket, text
 from transports import JSON, Caller, JsonTransaction
@@ -96,7 +96,7 @@ def test_a_stream_marks_all_changes_but_the_last(cluster, name, transport):
 def test_followers_of_a_folder_see_all_or_nothing(cluster, name, directory):
     needs("node")
     client, prefix = ready(cluster), f"{name}/"
-    readers = {**whole_readers.command_lines(harness.binary, prefix), "python": whole_readers.python_line(SOURCE, prefix),
+    readers = {**whole_readers.command_lines(harness.binary, prefix), "python": whole_readers.python_line(COMPILED, prefix),
                "javascript": whole_readers.javascript_line(cluster.nodes[0], directory, prefix)}
     whole_readers.check_whole(cluster, client, readers, directory, prefix, 3000)
 

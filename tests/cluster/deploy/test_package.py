@@ -1,6 +1,5 @@
 """The packages of the tested program, installed in a copy of this machine's system that the test throws away."""
 import configparser
-import filecmp
 import glob
 import json
 import os
@@ -15,7 +14,7 @@ import unittest
 
 import cluster as harness
 from client import Client, wait_until
-from deployment import DEPLOY, make_package, skip_with_shared_libraries
+from deployment import DEPLOY, make_package, make_package_twice, skip_with_shared_libraries
 from program import needs
 
 UNIT = os.path.join(DEPLOY, "debian", "cairn.service")
@@ -62,12 +61,6 @@ class System:
         with open(package, "rb") as file:
             self.run("sh", "-c", "cat >/cairn.deb", stdin=file)
         return self.run("dpkg", "--no-triggers", "--install", "/cairn.deb")
-
-
-def make_package_twice(directory, *options):
-    first, second = (make_package(os.path.join(directory, name), *options) for name in ("first", "second"))
-    assert filecmp.cmp(first, second, shallow=False), "two packages of one program differ"
-    return first
 
 
 def with_version(package, version, directory):

@@ -58,8 +58,8 @@ def command_of(heading, *edit):
     source.write_text(text, "utf-8")
     if block.language == "go":
         assert not subprocess.check_output(["gofmt", "-d", source]), "run gofmt on the program"
-        subprocess.run(["go", "build", "-o", "lock", source], cwd=folder, check=True,
-                       env={**os.environ, "CGO_ENABLED": "0", "GOTOOLCHAIN": "local"})
+        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", "lock", source], cwd=folder, check=True,
+                       env={**os.environ, "GOTOOLCHAIN": "local", "GOGC": "400"})
         return [f"{folder}/lock"]
     if block.language == "java":
         subprocess.run(["javac", *(f"-J{option}" for option in JAVA_OPTIONS), "-Xlint:all", "-Werror", source], check=True)

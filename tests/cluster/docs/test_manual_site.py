@@ -1,4 +1,5 @@
 """deploy/manual, and the manual in the packages. tests/browser/scenarios_manual.mjs looks at the site in a browser."""
+import functools
 import html
 import json
 import os
@@ -10,6 +11,7 @@ import tarfile
 from pathlib import Path
 
 import cluster as harness
+import once
 from deployment import DEPLOY, make_package
 from documented_metrics import expected_types
 from program import MissingTool, needs
@@ -44,6 +46,7 @@ await sample.call("a/b");
 """
 
 # Runs the site's scripts on a page without elements. Prints each text that doesn't find a section with its word.
+# With STRIDE=N, it types only every Nth word.
 TYPE_EACH_WORD = r"""
 const { readFileSync } = require("node:fs");
 const { runInThisContext } = require("node:vm");
@@ -57,7 +60,8 @@ const section_with = new Map(manual_sections.flatMap((section) =>
   (`${section.title} ${section.text}`.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? []).map((word) => [word, section])));
 const missed = new Set();
 let typed = [];
-for (const [word, section] of [...section_with].sort(([a], [b]) => (a < b ? -1 : 1))) {
+for (const [number, [word, section]] of [...section_with].sort(([a], [b]) => (a < b ? -1 : 1)).entries()) {
+  if (number % (process.env.STRIDE ?? 1) !== 0) continue;
   // The words are sorted, so the previous word has the results for the beginnings that they share.
   typed = [...word].map((_, last, letters) => {
     const text = letters.slice(0, last + 1).join("");
@@ -70,6 +74,7 @@ console.log(JSON.stringify({ words: section_with.size, missed: [...missed], firs
 """
 
 
+@functools.cache
 def needs_mkdocs() -> None:
     needs("npm", "/usr/bin/python3")
     if subprocess.run(["/usr/bin/python3", "-c", "import cmarkgfm, mkdocs, pygments"], capture_output=True).returncode:
@@ -108,6 +113,12 @@ def earlier_site(directory: str) -> Path:
     (site / "old.html").write_text("earlier")
     (site / ".cairn-manual").write_text(".cairn-manual\nold.html\n")
     return site
+
+
+def sample_site() -> Path:
+    """The site with SAMPLE, which has replaced an earlier site."""
+    needs_mkdocs()
+    return once.made("site", lambda directory: build(checkout(directory, SAMPLE), earlier_site(directory), 0)) / "site"
 
 
 def sections_of(page: Path) -> dict[str, str]:
@@ -152,10 +163,8 @@ def check_reference(reference: Path) -> None:
         assert all(f"\n{field}" in schemas[name] for field in schema.get("properties", {})), name
 
 
-def test_the_site_replaces_an_earlier_one_and_has_everything(directory: str) -> None:
-    needs_mkdocs()
-    site = earlier_site(directory)
-    build(checkout(directory, SAMPLE), site, 0)
+def test_the_site_replaces_an_earlier_one_and_has_everything() -> None:
+    site = sample_site()
     assert sorted((site / ".cairn-manual").read_text().splitlines()) == links.files_in(site)
     assert not (site / "old.html").exists() and not any(path.is_symlink() for path in site.rglob("*"))
     assert '<li><a href="sample.html">A sample</a>' in (site / "index.html").read_text("utf-8"), "not in the navigation"
@@ -170,20 +179,29 @@ def test_the_site_replaces_an_earlier_one_and_has_everything(directory: str) -> 
     check_reference(site / "reference")
 
 
-def test_the_search_finds_each_word_after_each_of_its_letters(directory: str) -> None:
-    needs_mkdocs()
+def check_search(site: Path, stride: int) -> None:
     needs("node")
-    site = Path(directory, "site")
-    build(Path(harness.ROOT), site, 0)
     in_first_title = {"authenti": "authentication", "certifica": "certificate", "installat": "installation",
                       "--log-l": "--log-level", "renew certifica": "renew certificates",
                       "certifica renew": "renew certificates", "restore a back": "restore a backup"}
-    report = json.loads(subprocess.run(["node", "-e", TYPE_EACH_WORD, "--", *in_first_title],
-                                       cwd=site / "assets", stdout=subprocess.PIPE, check=True).stdout)
+    report = json.loads(subprocess.run(["node", "-e", TYPE_EACH_WORD, "--", *in_first_title], cwd=site / "assets",
+                                       env={**os.environ, "STRIDE": str(stride)}, stdout=subprocess.PIPE, check=True).stdout)
     assert report["words"] > 2000, report["words"]
     assert not report["missed"], (len(report["missed"]), report["missed"][::len(report["missed"]) // 30 + 1])
     for text, expected in in_first_title.items():
         assert expected in report["first"].get(text, "").lower(), report["first"]
+
+
+def test_the_search_finds_some_words_after_each_of_their_letters() -> None:
+    check_search(sample_site(), 10)
+
+
+@harness.long
+def test_the_search_finds_each_word_after_each_of_its_letters(directory: str) -> None:
+    needs_mkdocs()
+    site = Path(directory, "site")
+    build(Path(harness.ROOT), site, 0)
+    check_search(site, 1)
 
 
 test_the_search_finds_each_word_after_each_of_its_letters.deadline_seconds = 240
@@ -191,10 +209,9 @@ test_the_search_finds_each_word_after_each_of_its_letters.deadline_seconds = 240
 
 def test_the_search_finds_each_of_many_numbers(directory: str) -> None:
     """Lunr's index can mix up words with digits, depending on all other words."""
-    needs_mkdocs()
     needs("node")
     site = Path(directory, "site")
-    build(checkout(directory, SAMPLE), site, 0)
+    shutil.copytree(sample_site() / "assets", site / "assets")
     for seed in (34, 40):
         numbers = [str(seed * pow(48271, count, 2**31 - 1) % (2**31 - 1) % 100_000) for count in range(1, 401)]
         sections = [{"location": "", "title": "", "page": "", "text": number} for number in numbers]

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import tempfile
 
+import cluster as harness
 import leaks
 from cluster_backups import cairn
 from program import needs
@@ -15,14 +16,17 @@ RCLONE = """#!/bin/bash
 echo $1 >> {home}/calls
 [[ $* =~ --files-from-raw\\ ([^ ]+) ]] && names=$(tee -a {home}/fetched < ${{BASH_REMATCH[1]}})
 eval "$FAULT"
-exec {rclone} "$@"
+GOGC=400 exec {rclone} "$@"
 """
 
 
 class Bucket:
-    """A directory behind the remotes `offsite:` and `other:`, which have different passwords."""
+    """A directory behind the remotes `offsite:` and `other:`, which have different passwords.
 
-    def __init__(self, cluster, directory):
+    Each start of rclone derives its key anew. So without `needs_encryption`, only a long run has `other:` and a password.
+    """
+
+    def __init__(self, cluster, directory, needs_encryption=True):
         needs("rclone")
         self.cluster, self.home = cluster, pathlib.Path(directory)
         self.local, self.objects, self.temporary = (self.home / name for name in ("backup", "bucket", "tmp"))
@@ -30,6 +34,9 @@ class Bucket:
         self.temporary.mkdir()
         (self.home / "rclone").write_text(RCLONE.format(home=self.home, rclone=shutil.which("rclone")))
         (self.home / "rclone").chmod(0o755)
+        if not needs_encryption and not harness.is_long_run:
+            (self.home / "rclone.conf").write_text(f"[offsite]\ntype = alias\nremote = {self.objects}\n")
+            return
         for name in ("offsite", "other"):
             self.rclone("config", "create", name, "crypt", f"remote={self.objects}", f"password={name}", "--obscure")
         for password in re.findall("password = (.*)", (self.home / "rclone.conf").read_text()):

@@ -15,6 +15,9 @@ import websocket
 
 import contract
 
+PAUSE_SECONDS = 0.02  # between the first polls of wait_until()
+pause_seconds_max = PAUSE_SECONDS  # run.py raises it, unless its tests measure time
+
 # Registered, and unknown to the library.
 websocket._abnf.VALID_CLOSE_STATUS += (1012, 1013)  # pylint: disable=protected-access
 
@@ -375,8 +378,8 @@ def raw_exchange(port, data, timeout=5.0, half_close=False, host="127.0.0.1"):
 
 
 def wait_until(condition, timeout, what):
-    """Polls until condition() is true, and returns its value."""
-    deadline = time.monotonic() + timeout
+    """Polls until condition() is true, and returns its value. The pauses grow to a tenth of the time so far."""
+    began = time.monotonic()
     while True:
         try:
             value = condition()
@@ -384,6 +387,6 @@ def wait_until(condition, timeout, what):
             value = None
         if value:
             return value
-        if time.monotonic() >= deadline:
+        if (waited := time.monotonic() - began) >= timeout:
             raise AssertionError(f"after {timeout:.1f} s still not: {what}")
-        time.sleep(0.02)
+        time.sleep(min(max(PAUSE_SECONDS, waited / 10), pause_seconds_max))

@@ -123,7 +123,7 @@ def _is_time(instance):
     if isinstance(instance, str):
         if not re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", instance):
             return False
-        datetime.datetime.strptime(instance[:19], "%Y-%m-%dT%H:%M:%S")
+        datetime.datetime.fromisoformat(instance[:19])
     return True
 
 
@@ -314,6 +314,7 @@ class Document:
             fixed, _, name = path.rstrip("}").partition("{")
             self.paths[fixed if name else path] = (
                 name, {method.upper(): Operation(operation, described) for method, operation in methods.items()})
+        self.prefixes = sorted((fixed for fixed, (name, _) in self.paths.items() if name), key=len, reverse=True)
         self.refusal = Described({"$ref": "#/components/responses/AnyProblem"}, described)
         message = described["components"]["schemas"]["StreamMessage"]
         self.messages = {kind: validator_of({"$ref": reference}, described, True)
@@ -332,7 +333,7 @@ class Document:
         name, methods = self.paths.get(path, ("", None))
         if methods is not None and not name:
             return name, "", methods
-        fixed = max((p for p, (named, _) in self.paths.items() if named and path.startswith(p)), key=len, default=None)
+        fixed = next(filter(path.startswith, self.prefixes), None)
         if fixed is None:
             return "", "", {}
         name, methods = self.paths[fixed]

@@ -12,6 +12,7 @@ import unittest
 
 import cluster as harness
 import greedy
+import once
 from program import needs
 
 DEPLOY = os.path.join(harness.ROOT, "deploy")
@@ -71,7 +72,7 @@ def skip_with_shared_libraries():
             raise unittest.SkipTest("a build with a current protobuf uses shared libraries; releases are built on Debian")
 
 
-def make_package(directory, *options, compressor="none"):
+def build_package(directory, *options, compressor="none"):
     skip_with_shared_libraries()
     needs("dpkg-deb", "llvm-strip-22")
     made = subprocess.run([os.path.join(DEPLOY, "package"), "--program", harness.binary, "--output", directory, *options],
@@ -80,15 +81,27 @@ def make_package(directory, *options, compressor="none"):
     return made.strip()
 
 
+def make_package(directory, *options, compressor="none"):
+    """Returns the path of a copy in `directory`. A run builds each kind of package once."""
+    (built,) = once.made("-".join(["package", compressor, *options]),
+                         lambda shared: build_package(shared, *options, compressor=compressor)).iterdir()
+    os.makedirs(directory, exist_ok=True)
+    return shutil.copy(built, directory)
+
+
+def make_package_twice(directory, *options):
+    first = make_package(os.path.join(directory, "first"), *options)
+    second = build_package(os.path.join(directory, "second"), *options)
+    assert filecmp.cmp(first, second, shallow=False), "two packages of one program differ"
+    return first
+
+
 def check(result):
     if result != 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-def unpack_image(directory):
-    """Returns the path of the root file system and the configuration of the image."""
-    if greedy.has_sanitizer():
-        raise unittest.SkipTest("a build with a sanitizer uses the compiler's shared libraries, which may be in no package")
+def _build_image(directory):
     scripts = Scripts(os.path.join(directory, "tree"))
     shutil.copy(os.path.join(DEPLOY, "..", "LICENSE"), scripts.directory)
     archive, again = (os.path.join(directory, name) for name in ("image.tar", "again.tar"))
@@ -96,7 +109,13 @@ def unpack_image(directory):
     if harness.is_long_run:
         scripts.run("image", again)
         assert filecmp.cmp(archive, again, shallow=False), "the image isn't reproducible"
-    return unpack_archive(archive, directory)
+
+
+def unpack_image(directory):
+    """Returns the path of the root file system and the configuration of the image."""
+    if greedy.has_sanitizer():
+        raise unittest.SkipTest("a build with a sanitizer uses the compiler's shared libraries, which may be in no package")
+    return unpack_archive(once.made("image", _build_image) / "image.tar", directory)
 
 
 def unpack_archive(archive, directory):

@@ -19,7 +19,7 @@ RCLONE = """#!/bin/bash
 names=${{@: -2:1}}
 [[ $* == *--ignore-* ]] && call=upload || call=$1
 eval "$(cat {home}/fault)"
-exec {rclone} --config /dev/null "$@"
+GOGC=400 exec {rclone} --config /dev/null "$@"
 """
 
 

@@ -1,7 +1,9 @@
 """The Python client of this checkout, in the test's process and in programs of their own."""
+import compileall
 import contextlib
 import importlib.util
 import os
+import shutil
 import subprocess
 import sys
 import textwrap
@@ -9,14 +11,22 @@ import unittest
 
 import cluster as harness
 import conda_forge
+import once
 from client import wait_until
 from program import MissingTool
 
 SOURCE = os.path.join(harness.ROOT, "server", "client", "python")
-PYTHONPATH = os.pathsep.join(filter(None, [SOURCE, os.environ.get("PYTHONPATH")]))
 sys.path.insert(0, SOURCE)
 import cairn_client  # noqa: E402
 
+
+def _compile_client(directory):
+    shutil.copytree(os.path.join(SOURCE, "cairn_client"), directory / "cairn_client")
+    compileall.compile_dir(directory, quiet=1)
+
+
+COMPILED = str(once.made("python-client", _compile_client))  # programs start faster, and the checkout gets no bytecode
+PYTHONPATH = os.pathsep.join(filter(None, [COMPILED, os.environ.get("PYTHONPATH")]))
 _case = unittest.TestCase()
 raises, logs = _case.assertRaises, _case.assertLogs
 

@@ -4,6 +4,7 @@ jsonschema interprets the schema for each instance, which costs more than the re
 only to explain a failure. test_schema_check.py compares the two.
 """
 import base64
+import functools
 import operator
 import re
 
@@ -19,6 +20,13 @@ def _is_base64(text):
         base64.b64decode(text, validate=True)
     except ValueError:
         return False
+    return True
+
+
+def _are_members_valid(known, members):
+    for name, member in members.items():
+        if name in known and not known[name](member):
+            return False
     return True
 
 
@@ -90,7 +98,9 @@ class Compiled:
                 return (dict,), set(value).issubset
             case "properties":
                 known = {name: self._compile(member) for name, member in value.items()}
-                return (dict,), lambda members: all(known[name](members[name]) for name in members if name in known)
+                return (dict,), functools.partial(_are_members_valid, known)
+            case "additionalProperties" if value is False:
+                return (dict,), set(self.schema.get("properties", ())).issuperset
             case "additionalProperties":
                 accepts, known = self._compile(value), self.schema.get("properties", {})
                 return (dict,), lambda members: all(accepts(members[name]) for name in members if name not in known)

@@ -8,6 +8,7 @@ import sys
 
 import cairn_client
 
+sys.modules["gunicorn"] = None  # or Debian's aiohttp imports it, and its whole server
 cairn = cairn_client.connect_async(timeout=30)
 
 

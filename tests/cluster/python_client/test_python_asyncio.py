@@ -16,7 +16,7 @@ import unittest.mock
 import cluster as harness
 import metrics
 import stores
-from python_programs import SOURCE, cairn_client, eventually, needs_module, newest_python, output_of, program, raises, urls
+from python_programs import COMPILED, cairn_client, eventually, needs_module, newest_python, output_of, program, raises, urls
 from waiters import Queue
 
 
@@ -217,7 +217,7 @@ def test_closing_waits_for_the_release_of_a_cancelled_task(cluster, name):
 
 def run_strictly(python, nodes, text):
     """Returns the program's lines and its log. Any warning fails the test."""
-    environment = harness.clean_environment(CAIRN_ENDPOINT=urls(nodes), PYTHONPATH=SOURCE)
+    environment = harness.clean_environment(CAIRN_ENDPOINT=urls(nodes), PYTHONPATH=COMPILED)
     ended = subprocess.run([python, "-BWerror", "-c", "import asyncio, cairn_client\n" + textwrap.dedent(text)], text=True,
                            env=environment, capture_output=True, timeout=30 * harness.slowness, check=False)
     assert ended.returncode == 0 and not any(word in ended.stderr for word in ("Warning", "Unclosed", "Task")), ended.stderr

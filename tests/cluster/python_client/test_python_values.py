@@ -1,5 +1,4 @@
 """The Python client's calls, arguments, credentials and packages."""
-import filecmp
 import os
 import pathlib
 import pickle
@@ -15,7 +14,7 @@ import commands
 import etcd
 import stores
 import users
-from deployment import make_package
+from deployment import make_package_twice
 from python_programs import PYTHONPATH, SOURCE, cairn_client, connect, failure, output_of, program, raises, urls
 from stand_in import StandIn
 
@@ -172,9 +171,7 @@ def check_installation(cluster, directory, source):
 
 
 def test_install_from_wheel(cluster, directory):
-    first, second = (make_package(os.path.join(directory, name), "--format", "wheel") for name in "ab")
-    assert filecmp.cmp(first, second, shallow=False)
-    check_installation(cluster, directory, first)
+    check_installation(cluster, directory, make_package_twice(directory, "--format", "wheel"))
 
 
 @harness.long
