@@ -42,7 +42,7 @@ def erase(cluster, name):
 
 def test_an_erased_period_is_no_damage(make_cluster, directory):
     first = make_cluster(1)
-    bucket = Bucket(first, directory)
+    bucket = Bucket(first, directory, needs_encryption=False)
     new_store(first, "red")
     cairn(first, "backup", "--all-stores", bucket.local)
     cluster = bucket.cluster = restore(make_cluster, first, bucket.local)
@@ -101,7 +101,7 @@ def test_a_lost_file_is_a_hole_although_the_store_was_erased_then(make_cluster, 
 
 def test_a_quick_check_lists_the_periods_of_the_full_one(make_cluster, directory):
     cluster = make_cluster(1)
-    bucket, default = Bucket(cluster, directory), Store(cluster, "default")
+    bucket, default = Bucket(cluster, directory, needs_encryption=False), Store(cluster, "default")
     path = bucket.local
 
     def wait_for_round():

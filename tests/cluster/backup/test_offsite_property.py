@@ -125,7 +125,7 @@ def check_seeds(make_cluster, directory, seeds, steps):
 
 
 def test_the_remote_keeps_every_moment(make_cluster, directory):
-    check_seeds(make_cluster, directory, [1], 8)
+    check_seeds(make_cluster, directory, [1], 8 if harness.is_long_run else 4)
 
 
 test_the_remote_keeps_every_moment.deadline_seconds = 180

@@ -16,10 +16,10 @@ from stand_in import proxy
 from stores import Store, eventually
 
 
-def saved_twice(make_cluster, directory):
+def saved_twice(make_cluster, directory, needs_encryption=False):
     """The first backup has 1 value of `red` and of `blue`, and the second 100 and 2."""
     cluster = make_cluster(1)
-    bucket = Bucket(cluster, directory)
+    bucket = Bucket(cluster, directory, needs_encryption)
     red, blue = new_store(cluster, "red"), new_store(cluster, "blue")
     cairn(cluster, "backup", "--all-stores", bucket.local)
     for number in range(99):
@@ -88,7 +88,7 @@ def test_a_lost_file_takes_the_other_stores_back_by_no_more_than_a_copy_takes(ma
 
 def test_a_store_whose_backup_has_stopped_is_named(make_cluster, directory):
     """test_old_release.py has the same with a real backup that stops."""
-    bucket = saved_twice(make_cluster, directory)
+    bucket = saved_twice(make_cluster, directory, needs_encryption=True)
     later = now()
     write_checkpoint(bucket.local, later_s=5, stopped={"red"})
     for source in sources(bucket):

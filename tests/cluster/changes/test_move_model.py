@@ -117,17 +117,20 @@ def test_a_write_between_the_reads_and_the_write_of_a_plan_is_never_lost(cluster
     """A plan must have done what a plan of the moment right before its write would do."""
     client, rival = cluster.followers()[0].client(60), cluster.leader().client(60)
     overtaken, seeds = collections.Counter(), itertools.count()
+    goal = 15 if harness.is_long_run else 8
 
     def compete(operations, delay_s):
         time.sleep(delay_s)
         expect(transact(rival, operations), 200)
 
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        while min(overtaken[route] for route in ("copy", "rename", "undo")) < 15:
+        while min(overtaken[route] for route in ("copy", "rename", "undo")) < goal:
             model = Model(client, next(seeds))
             assert int(model.prefix[:-1]) < 2000, overtaken
             for _ in range(10):
                 route, members = model.draw_plan()
+                if min(overtaken[route], overtaken["undo"]) >= goal:
+                    continue  # until then, the undos need the other plans
                 planned = send(client, route, dry_run=True, **members).json.get("changes")
                 if not planned:
                     continue

@@ -7,7 +7,7 @@ from random_histories import NAMES, History, State, content_of, is_lease, is_loc
 
 
 def seeds() -> range:
-    return range(200 if harness.is_long_run else 25)
+    return range(200 if harness.is_long_run else 12)
 
 
 def apply(history: History, route: str, counts: collections.Counter, **members) -> tuple[State, State, dict[str, Json]]:

@@ -8,6 +8,8 @@ from commands import cairn, done, transact
 from folders import prepare, refused
 from processes import side_by_side
 
+ONE_NODE_IS_ENOUGH = True
+
 # Words that mean something to argument parsers, to shells or to cairn.
 TRICKY = [word.encode() for word in (
     "", " ", "[0-9]", "[]", '["a","b"]', "[[a]]", "[,]", "a,b", ",", "{}", "%%", "++", "--", "-", "=", "a=b",

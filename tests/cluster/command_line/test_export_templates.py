@@ -7,6 +7,7 @@ import cluster as harness
 from settings_files import STRINGS, SeededFiles, check_random_edits
 from settings_folder import Folder
 
+ONE_NODE_IS_ENOUGH = True
 SHOP = """# The shop
 debug: False  # for now
 volume:
@@ -27,7 +28,7 @@ def test_a_file_is_its_own_template(cluster, directory, name):
 
 
 def test_other_parsers_agree_after_random_edits(cluster, directory, name):
-    for seed in range(300 if harness.is_long_run else 24):
+    for seed in range(300 if harness.is_long_run else 8):
         choose, kind = random.Random(seed), ("yaml", "toml", "yaml", "json")[seed % 4]
         check_random_edits(Folder(cluster, directory, f"{name}-{seed}"), choose, kind, SeededFiles(choose).text(kind))
 

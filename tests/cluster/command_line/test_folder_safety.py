@@ -15,6 +15,7 @@ from folders import files_in, fill, prepare, refused, stored
 from greedy import skip_with_sanitizer
 from manual_pages import install_client
 
+ONE_NODE_IS_ENOUGH = True
 ACL, DEFAULT_ACL = "system.posix_acl_access", "system.posix_acl_default"
 NOBODY = 65534
 

@@ -13,6 +13,8 @@ from disks import SmallDisk
 from greedy import skip_with_sanitizer
 from program import needs, preloading
 
+ONE_NODE_IS_ENOUGH = True
+
 
 def cairn(cluster: harness.Cluster, *words: object, traced: str = "", **variables: str) -> subprocess.CompletedProcess:
     """`traced` has options for strace, which writes to stderr."""

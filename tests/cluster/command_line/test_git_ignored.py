@@ -8,6 +8,7 @@ import plans
 from commands import cairn, done
 from folders import files_in, fill, prepare, refused
 
+ONE_NODE_IS_ENOUGH = True
 AUTHOR = ("-c", "user.name=a", "-c", "user.email=a@example.com", "-c", "protocol.file.allow=always")
 
 

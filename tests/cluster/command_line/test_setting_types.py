@@ -7,6 +7,7 @@ import cluster as harness
 from settings_files import leaves, parse
 from settings_folder import Folder
 
+ONE_NODE_IS_ENOUGH = True
 KINDS = ("json", "yaml", "toml")
 WORDS = ("abc", "two words", "http://a:80/b")
 # Pairs with the same text, so that a sync can change only the type.
@@ -103,7 +104,7 @@ def check_random_types(folder, choose, source_kind, kind):
 
 
 def test_other_parsers_see_the_types_after_random_changes(cluster, directory, name):
-    for seed in range(450 if harness.is_long_run else 45):
+    for seed in range(450 if harness.is_long_run else 18):
         check_random_types(Folder(cluster, directory, f"{name}-{seed}"), random.Random(seed), KINDS[seed % 3],
                            KINDS[seed // 3 % 3])
 

@@ -7,6 +7,7 @@ import cluster as harness
 from commands import start
 from settings_folder import Folder
 
+ONE_NODE_IS_ENOUGH = True
 EXAMPLES = pathlib.Path(__file__).parents[2] / "browser"
 
 

@@ -11,6 +11,7 @@ import conda_forge
 from commands import start
 from settings_folder import TEXTS, Folder
 
+ONE_NODE_IS_ENOUGH = True
 APPSETTINGS = r"""{ // as Visual Studio writes it
   "Logging": {"LogLevel": {"Default": "Information", "Microsoft.AspNetCore": "Warning",},},
   "ConnectionStrings": {"Default": "Server=db;Password=a,}b", /* , */ },
@@ -62,7 +63,7 @@ def random_tree(choose, depth=0):
 
 
 def test_random_folders_go_there_and_back(cluster, directory, name):
-    for seed in range(60 if harness.is_long_run else 15):
+    for seed in range(60 if harness.is_long_run else 6):
         values, document = random_tree(random.Random(seed))
         folder = Folder(cluster, directory, f"{name}-{seed}")
         lines = "".join(json.dumps({"name": folder.prefix + key, "value": value}) + "\n" for key, value in values.items())

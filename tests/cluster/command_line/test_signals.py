@@ -12,6 +12,8 @@ from commands import transact
 from folders import prepare
 from processes import Terminal, running, side_by_side
 
+ONE_NODE_IS_ENOUGH = True
+
 # Logs its signals, and ends when the file `go` appears. A child that it starts to clean up must be left alone.
 SERVICE = """
 import os, signal, subprocess, sys, time

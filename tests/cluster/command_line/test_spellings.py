@@ -68,14 +68,16 @@ class Parser:
 
 
 def test_options_of_one_kind_take_the_same_spellings(directory):
+    """Outside of a long run, only the first option of a kind gets all spellings. The others get every second one."""
     parser, wrong, kinds = Parser(directory), [], set()
-    for path, option in distinct_options():
+    for number, (path, option) in enumerate(distinct_options()):
         if kind := kind_of(option):
+            spellings = SPELLINGS[kind][number % 2::2] if kind in kinds and not harness.is_long_run else SPELLINGS[kind]
             kinds.add(kind)
             assert not parser.accepts(path, option, "what?"), (path, option)
             # The values that its own help suggests count, too.
             suggested = re.findall(r"(?:such as|or) (\d[\w.:]*\w)", option.text) if option.type_name != "HOST:PORT" else []
-            wrong += [(*path, option.name, text) for text in (*SPELLINGS[kind], *suggested)
+            wrong += [(*path, option.name, text) for text in (*spellings, *suggested)
                       if not parser.accepts(path, option, text)]
         else:
             is_choice = option.type_name.islower()
@@ -88,9 +90,9 @@ def test_switches_take_the_same_spellings(directory):
     parser = Parser(directory)
     switches = [(path, option) for path, option in distinct_options() if not option.type_name]
     assert len(switches) > 30
-    for path, option in switches:
+    for number, (path, option) in enumerate(switches):
         usual = {parser.errors(path), parser.errors(path, option.name)}
-        for text in ("true", "yes", "1", "false", "off", "0"):
+        for text in ("true", "yes", "1", "false", "off", "0") if harness.is_long_run or number % 10 == 0 else ("yes", "0"):
             assert parser.errors(path, f"{option.name}={text}") in usual, (path, option.name, text)
 
 

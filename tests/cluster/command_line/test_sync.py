@@ -9,6 +9,8 @@ from commands import ALL_BYTES, cairn, done
 from folders import files_in, fill, prepare, refused, stored
 from stand_in import StandIn, small_node
 
+ONE_NODE_IS_ENOUGH = True
+
 
 @harness.quick
 def test_only_differences_are_written_in_one_transaction(cluster, name, directory):

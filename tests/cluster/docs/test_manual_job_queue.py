@@ -1,4 +1,4 @@
-"""Eight workers run each loop of the job queue's guide at the same time, on a secure cluster."""
+"""Several workers run each loop of the job queue's guide at the same time, on a secure cluster."""
 import re
 import shlex
 import sys
@@ -12,7 +12,6 @@ from secure_shell import AWKWARD_NAME, SecureShell
 from stores import expect
 
 PAGE = "guides/job-queue.md"
-WORKERS, JOBS = 8, 24
 ENTRIES_PER_JOB_MAX = 5
 PROGRAMS = {"sh": ["sh", "-c"], "js": ["node", "--input-type=module", "--no-warnings", "--eval"],
             "python": [sys.executable, "-Buc"]}
@@ -28,21 +27,22 @@ def loop_of(language: str) -> tuple[manual.Block, str]:
 
 
 def check_workers(shell: SecureShell, language: str) -> None:
+    worker_count, job_count = (8, 24) if harness.is_long_run else (5, 10)
     block, loop = loop_of(language)
     client = shell.client
     install_client(shell.directory, client.request("GET", "/cairn.js").body.decode())
-    jobs = [f"{number:02}\\n.jpg" for number in range(JOBS)]
+    jobs = [f"{number:02}\\n.jpg" for number in range(job_count)]
     for job, name in zip(jobs, NAMES + [job.encode() for job in jobs]):
         expect(client.request("PUT", f"/v1/raw/?name=queue/{urllib.parse.quote(name)}", job.encode()), 201)
     before = client.put("app/db", "a setting").json["index"]
 
     # The shell's workers start hundreds of programs.
-    workers = [harness.in_background(lambda: shell.run(loop, seconds=50)) for _ in range(WORKERS)]
+    workers = [harness.in_background(lambda: shell.run(loop, seconds=50)) for _ in range(worker_count)]
     lines = sorted(line for finish in workers for line in finish().splitlines())
     assert shell.names("app/") == ["app/db"], "a worker has deleted the setting"
     assert shell.names("queue/") == []
-    entries_per_job = (client.put("last", "").json["index"] - before) / JOBS
-    print(f"    {entries_per_job:.1f} log entries for each job; {len(lines) - JOBS} other lines")
+    entries_per_job = (client.put("last", "").json["index"] - before) / job_count
+    print(f"    {entries_per_job:.1f} log entries for each job; {len(lines) - job_count} other lines")
     assert lines == [f"resizing {job}" for job in jobs], [line for line in lines if not line.startswith("resizing")][:5]
     assert entries_per_job <= ENTRIES_PER_JOB_MAX
     manual.followed.add(block)

@@ -16,6 +16,7 @@ from folders import files_in, prepare, refused, stored
 from plan_commands import before_write, last_index, lines_of, take_back
 from stand_in import StandIn, proxy, small_node
 
+ONE_NODE_IS_ENOUGH = True
 ODD = os.fsdecode(b"\x1b[2J\xff")
 
 

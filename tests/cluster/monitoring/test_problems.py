@@ -35,7 +35,7 @@ class Row:
 
 ROWS = (
     Row("audit_log_failed", sicknesses.failed_audit_log, "CairnAuditLogFailed", "unready", "ready", ("GET",)),
-    Row("disk_full", sicknesses.full_disk, "CairnDiskFull", "unready", "unready", ("GET",)),
+    Row("disk_full", sicknesses.full_disk, "CairnDiskFull", "unready", "unready", ("GET",), long=("one",)),
     Row("disk_stalled", sicknesses.stalled_disk, "CairnDiskStalled", "unready", "unready", (), long=("one", "all")),
     Row("disk_failing", sicknesses.failing_snapshots, "CairnDiskFailing", "ready", "ready", long=("all",)),
     Row("only_in_memory", sicknesses.lost_snapshots, "CairnDiskFailing", None, "ready"),

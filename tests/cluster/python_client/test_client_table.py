@@ -21,7 +21,7 @@ import cluster as harness
 import haproxy
 import issuers
 import stores
-from python_programs import SOURCE, eventually, needs_module, newest_python, urls
+from python_programs import PYTHONPATH, eventually, needs_module, newest_python, urls
 from waiters import Queue
 
 DRIVER = os.path.join(harness.ROOT, "tests", "cluster", "harness", "table_driver")
@@ -116,8 +116,7 @@ class Scene(contextlib.ExitStack):
         self.module.write_bytes(self.node.client().request("GET", "/cairn.js").body)
 
     def start(self, *arguments, under=(), **variables):
-        path = os.pathsep.join(filter(None, [SOURCE, os.environ.get("PYTHONPATH")]))
-        environment = harness.clean_environment(CAIRN_ENDPOINT=",".join(self.endpoints), PYTHONPATH=path, **variables)
+        environment = harness.clean_environment(CAIRN_ENDPOINT=",".join(self.endpoints), PYTHONPATH=PYTHONPATH, **variables)
         program = Program([*under, *self.command(*map(str, arguments))], {"TABLE_MODULE": str(self.module), **environment})
         self.callback(program.check_warnings)
         return self.enter_context(contextlib.closing(program))
@@ -161,15 +160,18 @@ class Scene(contextlib.ExitStack):
         self.cluster.start()
 
 
-def row(but=(), tier=lambda test: test, depends_on_aiohttp=False):
-    """`but` lists the clients that lack the feature. With the newest aiohttp, only long runs have all rows."""
+def row(but=(), tier=lambda test: test, depends_on_aiohttp=False, long_in=None):
+    """`but` lists the clients that lack the feature. With the newest aiohttp, only long runs have all rows.
+
+    If both Python clients use the same code for a row, `long_in` names the one that only long runs have.
+    """
     def add(scenario, client):
         def test(make_cluster):
             if client == "asyncio":
                 needs_module("aiohttp")
             with Scene(client, make_cluster(1)) as scene:
                 scenario(scene)
-        is_long = client == "newest_asyncio" and not depends_on_aiohttp
+        is_long = client == long_in or (client == "newest_asyncio" and not depends_on_aiohttp)
         globals()[f"test_{scenario.__name__}_in_{client}"] = (harness.long if is_long else tier)(test)
 
     return lambda scenario: [add(scenario, client) for client in CLIENTS if client not in but]
@@ -181,19 +183,19 @@ def check_writes_to_blue(scene, *under, **variables):
     assert (blue.client().get("a").status, scene.node.client().get("a").status) == (200, 404)
 
 
-@row(but=["javascript"])  # it reads no variables
+@row(but=["javascript"], long_in="asyncio")  # it reads no variables
 def store_of_the_parent(scene):
     check_writes_to_blue(scene, harness.binary, "lock", "job", "--store=blue", "--")
 
 
-@row(but=["javascript"])
+@row(but=["javascript"], long_in="python")
 def variables_that_the_parent_overruled(scene):
     endpoint, scene.endpoints = scene.endpoints[0], [f"http://127.0.0.1:{harness.free_port()}"]
     check_writes_to_blue(scene, harness.binary, "lock", "job", "--store=blue", "--endpoint", endpoint, "--",
                          CAIRN_STORE="default")
 
 
-@row()
+@row(long_in="asyncio")
 def own_store_under_a_parent(scene):
     check_writes_to_blue(scene, harness.binary, "lock", "job", "--store=default", "--", "env", "CAIRN_STORE=blue")
 
@@ -207,7 +209,7 @@ def lost_response(scene):
     assert scene.node.client().get("job").status == 404
 
 
-@row()
+@row(long_in="asyncio")
 def not_found_from_a_proxy(scene):
     assert scene.start("get", "a").output() == ["missing"]
     scene.use_proxy(404)
@@ -215,7 +217,7 @@ def not_found_from_a_proxy(scene):
         assert (lines := scene.start(action, "a").output()) == ["failed"], (action, lines)
 
 
-@row()
+@row(long_in="python")
 def address_that_ends_in_v1(scene):
     scene.fill(1)
     scene.endpoints[0] += "/v1"
@@ -348,7 +350,7 @@ def paused_first_node(scene):
     check_uses_second_node(scene)
 
 
-@row()
+@row(long_in="asyncio")
 def late_lock_during_a_restart(scene):
     has_begun = threading.Event()
     scene.add_first_node(lambda _: has_begun.set())
@@ -371,13 +373,13 @@ def late_lock_that_has_expired(scene):
     assert len(scene.node.client().request("GET", "/v1/history/job").json["versions"]) == 4, "it takes the lock again"
 
 
-@row()
+@row(long_in="asyncio")
 def cursor_equals_the_index(scene):
     first, second = scene.fill(2)
     assert scene.start("events", "app/", first).events_until("app/01")[0]["cursor"] == str(second)
 
 
-@row()
+@row(long_in="python")
 def saved_cursor_ahead_of_a_new_cluster(scene):
     indexes = scene.fill(20)
     [saved] = scene.start("events", "app/", indexes[-2]).events_until("app/19")
@@ -387,7 +389,7 @@ def saved_cursor_ahead_of_a_new_cluster(scene):
     assert [event["type"] for event in events] == ["gap", "value", "value"], events
 
 
-@row()
+@row(long_in="asyncio")
 def saved_cursor_behind_a_new_cluster(scene):
     def resume(last):
         events = scene.start("events", "app/", saved["cursor"], saved.get("cluster") or "0").events_until(last)
@@ -462,7 +464,7 @@ def lock_that_an_operator_gave_away(scene):
     assert program.output() == ["held", "lost"] and client.get("job").json["value"] == "other"
 
 
-@row(but=["command_line"])  # its status is that of the command, whatever the release gets
+@row(but=["command_line"], long_in="python")  # its status is that of the command, whatever the release gets
 def not_found_from_a_proxy_is_no_lost_lock(scene):
     def respond(request):
         status, body = (404, b"") if file.exists() else scene.forward(request)
@@ -477,7 +479,7 @@ def not_found_from_a_proxy_is_no_lost_lock(scene):
     assert (lines := program.output()) == ["held"], lines
 
 
-@row()
+@row(long_in="asyncio")
 def lock_whose_index_a_new_cluster_gave_away(scene):
     scene.fill(10)
     file = pathlib.Path(scene.cluster.directory, "end")
@@ -536,7 +538,7 @@ def check_log_entries(scene, waiters):
     assert entries < 4 * waiters  # each creates the lock, may renew it after a long wait, and deletes it
 
 
-@row()
+@row(long_in="asyncio")
 def lock_with_20_waiters(scene):
     check_log_entries(scene, 20)
 
@@ -570,7 +572,7 @@ class TokenFile:
         stores.expect(self.scene.node.client().request("DELETE", f"/v1/tokens/{token_id}"), 200)
 
 
-@row()
+@row(long_in="asyncio")
 def token_file_without_a_token(scene):
     empty = pathlib.Path(scene.cluster.directory, "empty")
     empty.touch(0o600)
@@ -585,7 +587,7 @@ def token_file_without_a_token(scene):
     assert secret not in program.errors.read()
 
 
-@row()
+@row(long_in="asyncio")
 def token_replaced_before_a_401(scene):
     def replace_and_forward(request):
         if not statuses:
@@ -605,7 +607,7 @@ def token_replaced_before_a_401(scene):
     assert scene.start("txn", "a", **file.variables).output() == ["failed"] and statuses == [401, 200, 401], statuses
 
 
-@row()
+@row(long_in="python")
 def token_replaced_after_a_lost_response(scene):
     """The new token doesn't share the idempotency keys of the old one."""
     def apply_and_replace(request):
@@ -644,7 +646,7 @@ def check_nothing_is_missed(scene, file, replace):
     assert (client.get("job").json["index"], leader.lines) == (index, ["leading"])
 
 
-@row()
+@row(long_in="python")
 def token_replaced_under_streams_and_a_lock(scene):
     def replace(write):
         file.revoke(file.renew())
@@ -653,7 +655,7 @@ def token_replaced_under_streams_and_a_lock(scene):
     check_nothing_is_missed(scene, file := TokenFile(scene), replace)
 
 
-@row()
+@row(long_in="asyncio")
 def token_file_that_is_repaired_late(scene):
     file, client = TokenFile(scene), scene.node.client()
     program = scene.start("events", "app/", client.put("start", "1").json["index"], **file.variables)
@@ -667,7 +669,7 @@ def token_file_that_is_repaired_late(scene):
     assert [event["name"] for event in program.events_until("app/during")] == ["app/before", "app/during"]
 
 
-@row()
+@row(long_in="asyncio")
 def jwt_that_expires_under_streams_and_a_lock(scene):
     def outlive(write):
         file.write(issuer.sign())

@@ -8,6 +8,8 @@ from plans import ready
 from python_programs import cairn_client, connect, failure, raises
 from stand_in import StandIn
 
+ONE_NODE_IS_ENOUGH = True
+
 
 def test_every_write_takes_a_comment(cluster, name):
     ready(cluster)

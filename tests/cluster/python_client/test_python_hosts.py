@@ -14,6 +14,7 @@ import stores
 from program import MissingTool, needs
 from python_programs import PYTHONPATH, connect, eventually, output_of, program, urls
 
+ONE_NODE_IS_ENOUGH = True
 APPLICATION = """
 import cairn_client, json, os
 cairn, reported = cairn_client.connect(), {}

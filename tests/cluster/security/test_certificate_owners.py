@@ -139,7 +139,7 @@ class Operator:
 
 def test_taking_away_gives_no_credential_a_new_right(make_cluster, directory):
     losses = 0
-    for seed in range(3):
+    for seed in range(3 if harness.is_long_run else 2):
         operator = Operator(Secured(make_cluster, directory), random.Random(seed))
         for step in range(10):
             operator.give()

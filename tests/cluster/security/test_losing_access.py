@@ -132,7 +132,7 @@ class Holder:
     make: Callable[[Row], Credential]
     kinds: set[str]  # which WAYS apply
     places: tuple[str, ...] = ("default", "tenant")
-    is_long: bool = False  # a regular holder takes nearly the same path
+    long_in: tuple[str, ...] = ()  # the places in which a regular test takes nearly the same path
 
 
 @dataclasses.dataclass
@@ -146,16 +146,17 @@ class Way:
 
 
 HOLDERS = {
-    "token": Holder(Row.token, {"token", "store"}),
-    "session_of_a_token": Holder(lambda row: row.session_of(row.token()), {"token", "session", "store"}, is_long=True),
-    "bound_certificate": Holder(Row.bound_certificate, {"token", "store"}),
-    "password": Holder(Row.password, {"user", "password", "role", "store"}),
+    "token": Holder(Row.token, {"token", "store"}, long_in=("default",)),
+    "session_of_a_token": Holder(lambda row: row.session_of(row.token()), {"token", "session", "store"},
+                                 long_in=("default", "tenant")),
+    "bound_certificate": Holder(Row.bound_certificate, {"token", "store"}, long_in=("tenant",)),
+    "password": Holder(Row.password, {"user", "password", "role", "store"}, long_in=("default",)),
     "session_of_a_user": Holder(lambda row: row.session_of(row.password()), {"user", "password", "role", "session"},
-                                is_long=True),
+                                long_in=("default", "tenant")),
     "certificate_of_a_user": Holder(Row.user_certificate, {"user", "role", "certificate"}, ("default",)),
-    "administrator_token": Holder(Row.token, {"token", "visit"}, ("visit",), is_long=True),
+    "administrator_token": Holder(Row.token, {"token", "visit"}, ("visit",), long_in=("visit",)),
     "administrator_password": Holder(Row.password, {"user", "password", "root", "visit"}, ("visit",)),
-    "password_of_a_cluster_without_tokens": Holder(Row.password, {"switch"}, ("default", "visit")),
+    "password_of_a_cluster_without_tokens": Holder(Row.password, {"switch"}, ("default", "visit"), long_in=("visit",)),
     "no_credential": Holder(Row.nothing, {"open"}, ("default", "visit"))}
 
 WAYS = {
@@ -293,7 +294,7 @@ def make_test(holder, place):
                     site.token = None
 
     test.deadline_seconds = 180
-    return harness.long(test) if holder.is_long else test
+    return harness.long(test) if place in holder.long_in else test
 
 
 globals().update({f"test_{name}_in_{'default' if place == 'default' else 'a_tenant'}": make_test(holder, place)

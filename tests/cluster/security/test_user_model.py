@@ -414,7 +414,7 @@ def compare(cluster, admin, next_caller):
     """next_caller(choose) changes the rights. It returns a token, its model, and its grants for messages."""
     refill(admin)
     past, outcomes = admin.revision(), collections.Counter()
-    for seed in range(100 if harness.is_long_run else 24):
+    for seed in range(100 if harness.is_long_run else 12):
         choose = random.Random(seed)
         token, model, grants = next_caller(choose)
         cluster.wait_caught_up()

@@ -67,7 +67,7 @@ def restart(cluster, node):
     cluster.wait_ready()
 
 
-@harness.regular_store_variant
+@harness.store_variant
 def test_a_long_log_restores_the_values_and_their_history(make_cluster):
     cluster = filled(make_cluster)
     node = cluster.nodes[0]
@@ -231,7 +231,7 @@ def test_a_refused_start_deletes_no_history(make_cluster, directory):
 
 
 def test_a_snapshot_makes_room_first(make_cluster):
-    for memory_mib in (256, 512, 4096):
+    for memory_mib in (256, 512, 4096) if harness.is_long_run else (256,):
         cluster = small_cluster(make_cluster)
         node = cluster.nodes[0]
         with small_disk(node, "tmpfs", 310):

@@ -3,6 +3,7 @@ import contextlib
 import os
 import pathlib
 
+import cluster as harness
 from cluster_backups import cairn, following, now
 from plans import version_comments
 from recordings import (RECORDED, all_stores, check_digests, format_of, open_recorded, recorded, recorded_expectations,
@@ -117,7 +118,7 @@ test_old_backups_verify_and_restore.deadline_seconds = 180
 
 
 def test_old_backups_continue(make_cluster, directory):
-    for version in FORMATS:
+    for version in FORMATS if harness.is_long_run else FORMATS[-2:]:
         check_continues(make_cluster, directory, version)
 
 

@@ -21,10 +21,11 @@ def check_values(cluster, expected):
         assert {key: value for key, value in found.items() if key not in undecided} == acknowledged, (name, found)
 
 
-def check_scenario(make_cluster, scenario, check_more=lambda cluster: None):
+def check_scenario(make_cluster, scenario, check_more=lambda cluster: None, regular=slice(-1, None)):
+    """`regular` selects among the scenario's recordings, oldest first. A long run has all."""
     recordings = [f"crashed/{name}" for name in CRASHES if name.rpartition("-")[0] == scenario]
     assert recordings
-    for recording in recordings:
+    for recording in recordings if harness.is_long_run else recordings[regular]:
         cluster = open_recorded(make_cluster, recording)
         start_upgrading(cluster)
         check_more(cluster)
@@ -37,7 +38,7 @@ def check_scenario(make_cluster, scenario, check_more=lambda cluster: None):
 
 
 def test_an_uncommitted_tail(make_cluster):
-    check_scenario(make_cluster, "uncommitted-tail")
+    check_scenario(make_cluster, "uncommitted-tail", regular=slice(1))
 
 
 def test_a_tail_that_a_later_leader_replaced(make_cluster):
@@ -91,7 +92,7 @@ def test_a_certificate_stays_with_its_store(make_cluster):
         listed = expect(stores.admin(cluster).request("GET", "/v1/certificates"), 200).json
         assert listed["certificates"] or listed["unnamed"], listed
 
-    check_scenario(make_cluster, "binding", check_binding)
+    check_scenario(make_cluster, "binding", check_binding, regular=slice(None))
 
 
 def test_a_move_can_be_cancelled(make_cluster):

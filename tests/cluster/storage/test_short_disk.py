@@ -311,7 +311,7 @@ def test_deleting_frees_a_disk_that_the_values_have_filled(make_cluster):
         write(node, range(300), 1)
 
 
-@harness.regular_store_variant
+@harness.store_variant
 def test_a_full_disk_is_saved_within_the_memory(make_cluster, directory):
     cluster = unstarted(make_cluster)
     node = cluster.nodes[0]

@@ -166,6 +166,7 @@ def test_progress_within_ten_seconds(cluster, name):
     harness.check_time(time.monotonic() - began, 10.0 * harness.slowness, "waiting for progress")
 
 
+@harness.long_for("ndjson")
 def test_a_slow_watcher_gets_the_newest_and_slows_nobody(make_cluster, name, transport):
     # The watcher must not time out, however long the writes take.
     node = make_cluster(size=1, options=("--client-timeout-ms", "600000")).nodes[0]
@@ -472,6 +473,7 @@ def test_a_clean_end_at_shutdown(make_cluster, name, transport):
     resumed.close()
 
 
+@harness.long_for("sse")
 def test_a_slow_reader_of_events_misses_none(make_cluster, name, transport):
     """Over HTTP the node goes on from its history by itself; a WebSocket is closed with the cursor to go on from."""
     # The reader must not time out, however long the writes take.
