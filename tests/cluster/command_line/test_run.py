@@ -15,8 +15,6 @@ from folders import prepare, refused
 from processes import Family
 from stand_in import StandIn
 
-ONE_NODE_IS_ENOUGH = True
-
 # Prints its settings and the signals that it gets. SIGTERM ends it with status 7.
 SERVICE = """
 trap 'exit 7' TERM

@@ -11,7 +11,6 @@ import conda_forge
 from commands import start
 from settings_folder import TEXTS, Folder
 
-ONE_NODE_IS_ENOUGH = True
 APPSETTINGS = r"""{ // as Visual Studio writes it
   "Logging": {"LogLevel": {"Default": "Information", "Microsoft.AspNetCore": "Warning",},},
   "ConnectionStrings": {"Default": "Server=db;Password=a,}b", /* , */ },

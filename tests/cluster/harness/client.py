@@ -378,7 +378,7 @@ def raw_exchange(port, data, timeout=5.0, half_close=False, host="127.0.0.1"):
 
 
 def wait_until(condition, timeout, what):
-    """Polls until condition() is true, and returns its value. The pauses grow to a tenth of the time so far."""
+    """Polls until condition() is true, and returns its value. The pauses grow to a quarter of the time so far."""
     began = time.monotonic()
     while True:
         try:
@@ -389,4 +389,4 @@ def wait_until(condition, timeout, what):
             return value
         if (waited := time.monotonic() - began) >= timeout:
             raise AssertionError(f"after {timeout:.1f} s still not: {what}")
-        time.sleep(min(max(PAUSE_SECONDS, waited / 10), pause_seconds_max))
+        time.sleep(min(max(PAUSE_SECONDS, waited / 4), pause_seconds_max))
