@@ -3,13 +3,14 @@
 // A row turns the folder app/ from `now` into `wanted`. Both map the start of names to [count, bytes of each value].
 // `temporary` adds values of 100 kB outside the folder. With `refusal`, the log must not grow.
 // `except` is for imports: they delete nothing, and the command keeps the order of its file.
+// The node decides each row, so only the `dialogs` of a row are regular. The other dialogs run it in the long tier.
 // A small --max-value-bytes limits a request to 77 kB, so that the changes take several transactions.
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "cairn-client";
-import { choose, equal, good, open, scenario, startCluster, toast, until, writeAll } from "./harness.mjs";
+import { choose, equal, good, longScenario, open, scenario, startCluster, toast, until, writeAll } from "./harness.mjs";
 
 const rows = JSON.parse(await readFile(join(process.env.REPOSITORY, "tests/browser/bulk_writes.json"), "utf8"));
 
@@ -96,23 +97,29 @@ const tools = {
     }),
 };
 
-for (const [name, tool] of Object.entries(tools)) {
-  scenario(`bulk writes: ${name}`, async (browser) => {
-    const cluster = await startCluster(1, true, ["--max-data-bytes", "1000000", "--max-value-bytes", "2000"]);
-    const admin = connect(cluster.base, { token: cluster.token });
-    for (const [number, row] of rows.filter(({ except }) => !except?.includes(name)).entries()) {
-      const setup = await prepare(cluster, admin, `row-${number}`, row);
-      const { error, commit_index } = await tool(setup, browser, row);
-      const values = [];
-      for await (const value of setup.client.list("app/")) values.push(value);
-      const what = `${row.title}: ${error}`;
-      if (row.refusal) {
-        good(error.toLowerCase().includes(row.refusal), what);
-        equal((await statusOf(setup.client)).commit_index, commit_index, `${what}: the log index`);
-      } else {
-        good(error === "" && exportOf(values) === exportOf(setup.wanted), what);
-      }
-      await admin.deleteStore(setup.store, { force: true });
+async function runRows(browser, tool, chosen) {
+  const cluster = await startCluster(1, true, ["--max-data-bytes", "1000000", "--max-value-bytes", "2000"]);
+  const admin = connect(cluster.base, { token: cluster.token });
+  for (const [number, row] of chosen.entries()) {
+    const setup = await prepare(cluster, admin, `row-${number}`, row);
+    const { error, commit_index } = await tool(setup, browser, row);
+    const values = [];
+    for await (const value of setup.client.list("app/")) values.push(value);
+    const what = `${row.title}: ${error}`;
+    if (row.refusal) {
+      good(error.toLowerCase().includes(row.refusal), what);
+      equal((await statusOf(setup.client)).commit_index, commit_index, `${what}: the log index`);
+    } else {
+      good(error === "" && exportOf(values) === exportOf(setup.wanted), what);
     }
-  });
+    await admin.deleteStore(setup.store, { force: true });
+  }
+}
+
+for (const [name, tool] of Object.entries(tools)) {
+  const [program, action] = name.split(" ");
+  const tierOf = ({ dialogs }) => (program === "cairn" || dialogs?.includes(action) ? "regular" : "long");
+  const { regular, long } = Object.groupBy(rows.filter(({ except }) => !except?.includes(name)), tierOf);
+  scenario(`bulk writes: ${name}`, (browser) => runRows(browser, tool, regular));
+  if (long) longScenario(`bulk writes: more rows for ${name}`, (browser) => runRows(browser, tool, long));
 }

@@ -116,7 +116,7 @@ scenario("changes: each dialog writes one transaction with its comment", async (
   await close();
 });
 
-scenario("changes: an import with too many values takes several transactions", async (browser) => {
+longScenario("changes: an import with too many values takes several transactions", async (browser) => {
   const { cairn, page, close } = await prepare(browser, "#/values?prefix=a/&name=a/x");
   await limitOperations(page);
   await field(page).waitFor();

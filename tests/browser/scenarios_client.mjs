@@ -1,6 +1,7 @@
 // The JavaScript client in Node.js and in a browser, with clusters that lose nodes.
 import { spawn } from "node:child_process";
 import { createServer } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "cairn-client";
 import {
   ask,
@@ -167,7 +168,7 @@ inEachPlace("each write is applied once while leaders are killed", async (start)
     await until("it grows", async () => (await number(base, "counter")) > before + 10);
   };
   await grows(cluster.base);
-  for (let i = 0; i < 3; i += 1) await killLeader(cluster, grows);
+  for (let i = 0; i < (is_long_run ? 3 : 1); i += 1) await killLeader(cluster, grows);
   await until("the end", () => put(cluster.base, "stop", "1"));
   const { acknowledged, added } = await writing;
   equal(await number(cluster.base, "counter"), added, "the counter");
@@ -265,7 +266,7 @@ inEachPlace("no two hold a lock while leaders are killed", async (start) => {
     await until("it goes on", async () => (await number(base, "terms")) > before + 5);
   };
   await goesOn(cluster.base);
-  for (let i = 0; i < 2; i += 1) await killLeader(cluster, goesOn);
+  for (let i = 0; i < (is_long_run ? 2 : 1); i += 1) await killLeader(cluster, goesOn);
   await until("the end", () => put(cluster.base, "stop", "1"));
   const terms = await locking;
   same(
@@ -320,7 +321,7 @@ inEachPlace("a candidate campaigns again until it is told to stop", async (start
   for (const index of [first, second, third]) good(terms.includes(index), `it didn't lead with index ${index}`);
   equal(ended, "led to the end", "the end");
   equal((await fetch(`${cluster.base}/v1/values/leader`)).status, 404, "it is released");
-});
+}, longScenario);
 
 scenario("client: all pages of a list are of the same moment", async () => {
   const cluster = await startCluster(1);
@@ -350,6 +351,7 @@ quickScenario("client: a lock is renewed with the same index, and released when 
       while (performance.now() - began < 1.5 * ttl_ms) {
         equal((await cairn.get("lock"))?.index, index, "its index");
         same(await cairn.lock("lock", () => {}).catch(refused), [412, '"lock" is locked.'], "another holder");
+        await sleep(50);
       }
       good(!signal.aborted, "it was lost");
       throw new Error("failed");

@@ -75,7 +75,7 @@ scenario("the leader is killed: the page follows, values and events go on withou
   await close();
 });
 
-scenario("a leader that was killed is soon shown as unreachable", async (browser) => {
+longScenario("a leader that was killed is soon shown as unreachable", async (browser) => {
   const cluster = await startCluster();
   const { leader } = await clusterOf(cluster.base);
   // The page uses another node, which has to notice first.

@@ -1,5 +1,6 @@
 // CodeMirror in the value panel, the text area that replaces it when it can't be loaded, and the marks of a draft.
-import { checkAccess, equal, field, fieldText, good, open, panel, put, scenario, startCluster, until } from "./harness.mjs";
+import { checkAccess, equal, field, fieldText, good, is_long_run } from "./harness.mjs";
+import { open, panel, put, scenario, startCluster, until } from "./harness.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
 const stored = async ({ base }, name) => (await (await fetch(`${base}/v1/values/${name}`)).json()).value;
@@ -61,7 +62,9 @@ scenario("code editor: 1 MiB is edited, also on one line", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/values");
   const json = JSON.stringify(Array(65_000).fill({ a: "1234567" }));
-  for (const [name, text] of Object.entries({ "lines.yaml": `- ${"x".repeat(37)}\n`.repeat(26_000), json, word: "x".repeat(1_040_000) })) {
+  const texts = { "lines.yaml": `- ${"x".repeat(37)}\n`.repeat(26_000), json };
+  if (is_long_run) texts.word = "x".repeat(1_040_000);
+  for (const [name, text] of Object.entries(texts)) {
     await put(cluster.base, name, text);
     await show(page, name);
     await page.keyboard.press("Control+End");

@@ -2,7 +2,8 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { connect } from "cairn-client";
-import { choose, clusterOf, equal, good, longScenario, open, routePlanWrites, row, scenario } from "./harness.mjs";
+import { choose, clusterOf, equal, good, is_long_run } from "./harness.mjs";
+import { longScenario, open, routePlanWrites, row, scenario } from "./harness.mjs";
 import { startCluster, toast, until, watchCopies, writeAll } from "./harness.mjs";
 import { same } from "./units.mjs";
 
@@ -316,7 +317,9 @@ scenario("dialogs: each one writes once although the leader changes, and is undo
     await changeLeader();
     return route.abort();
   });
-  for (const [name, openDialog] of Object.entries(dialogs)) {
+  // A copy is sent like a rename, and a revert like each undo.
+  const variants = is_long_run ? [] : ["copy", "revert"];
+  for (const [name, openDialog] of Object.entries(dialogs).filter(([each]) => !variants.includes(each))) {
     await cairn.deletePrefix("app/");
     const { index } = await fill(cairn, ["app/a", "app/b"]);
     await go(page, "#/values?prefix=app/");

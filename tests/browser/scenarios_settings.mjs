@@ -4,7 +4,8 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, field, fieldText, good, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
+import { checkAccess, choose, equal, field, fieldText, good } from "./harness.mjs";
+import { longScenario, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const phone = { viewport: { width: 390, height: 760 }, hasTouch: true, isMobile: true, bypassCSP: true };
@@ -34,7 +35,8 @@ async function topAfterScrolling(list, rows) {
 }
 
 for (const [where, options] of Object.entries({ "on a desktop": { bypassCSP: true }, "on a phone": phone })) {
-  scenario(`settings: the parents of the top row stay in sight ${where}`, async (browser) => {
+  const add = options === phone ? scenario : longScenario;
+  add(`settings: the parents of the top row stay in sight ${where}`, async (browser) => {
     const cluster = await startCluster(1);
     const client = connect(cluster.base);
     await putStages(client);

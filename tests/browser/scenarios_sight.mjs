@@ -1,6 +1,7 @@
 // An action covers what the screen shows, or what the user chose.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, good, open, panel, row, scenario, startCluster, toast } from "./harness.mjs";
+import { checkAccess, choose, equal, good, longScenario } from "./harness.mjs";
+import { open, panel, row, scenario, startCluster, toast } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
@@ -21,8 +22,8 @@ async function compareWith(page, action, target) {
   await page.keyboard.press("Enter");
 }
 
-for (const verb of ["Copy", "Rename"]) {
-  scenario(`sight: ${verb} overwrites nothing unasked, and names ticked rows that a filter hides`, async (browser) => {
+for (const [verb, add] of [["Copy", longScenario], ["Rename", scenario]]) {
+  add(`sight: ${verb} overwrites nothing unasked, and names ticked rows that a filter hides`, async (browser) => {
     const values = { "staging/a": "1", "staging/b": "2", "staging/password": "weak", "prod/password": "strong" };
     const { client, page, close } = await prepare(browser, values, "#/values?prefix=staging/");
     await compareWith(page, verb === "Copy" ? "Copy to…" : "Rename…", "prod");
@@ -143,7 +144,8 @@ const environments = ["dev", "prod", "staging"];
 const flagOf = (service, environment) => `config/${service}-service/${environment}/features/maintenance-mode`;
 
 for (const [width, beside] of [[390, ""], [320, ""], [1100, `&name=${flagOf("checkout", "dev")}`]]) {
-  scenario(`sight: similar names differ in sight, ${width} pixels wide`, async (browser) => {
+  const add = width === 390 ? longScenario : scenario;
+  add(`sight: similar names differ in sight, ${width} pixels wide`, async (browser) => {
     const names = ["checkout", "payment"].flatMap((service) => environments.map((environment) => flagOf(service, environment)));
     const { page, close } = await prepare(browser, Object.fromEntries(names.map((name) => [name, "false"])), "", { viewport: { width, height: 800 } });
     for (const view of ["values?search=maintenance", "events?search=maintenance"]) {
@@ -158,8 +160,8 @@ for (const [width, beside] of [[390, ""], [320, ""], [1100, `&name=${flagOf("che
   });
 }
 
-for (const width of [390, 320]) {
-  scenario(`sight: names that differ in several places keep them and their end, ${width} pixels wide`, async (browser) => {
+for (const [width, add] of [[390, longScenario], [320, scenario]]) {
+  add(`sight: names that differ in several places keep them and their end, ${width} pixels wide`, async (browser) => {
     const levels = [["zone"], ["inventory-service", "notification-service"], ["production", "staging"], ["eu-west-1", "eu-west-2", "us-east-1"], ["features/kill-switch", "features/maintenance-mode"]];
     const many = levels.reduce((folders, level) => folders.flatMap((folder) => level.map((part) => `${folder}/${part}`)));
     const two = ["config/checkout-service/dev/features/dark-mode-v1", "config/checkout-service/prod/features/dark-mode-v2"];
