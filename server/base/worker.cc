@@ -7,16 +7,20 @@
 
 namespace cairn::server {
 
-Awaitable<void> Worker::hand_over(std::function<void()> work) {
+Awaitable<void> Worker::hand_over(void (*call)(const void*), const void* work) {
+    if (is_stopped_) {
+        call(work);
+        co_return;
+    }
     if (!thread_) {
         thread_.emplace(1);
     }
-    const auto start = [this, &work](auto handler) {
-        net::post(*thread_, [loop = net::make_work_guard(executor_), &work,
+    const auto start = [this, call, work](auto handler) {
+        net::post(*thread_, [loop = net::make_work_guard(executor_), call, work,
                              handler = std::move(handler)]() mutable {
             std::exception_ptr exception;
             try {
-                work();
+                call(work);
             } catch (...) {
                 exception = std::current_exception();
             }

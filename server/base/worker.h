@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <type_traits>
 #include <utility>
@@ -30,13 +29,20 @@ class Worker {
     // itself, which saves a coroutine frame.
     template <class Work>
     Awaitable<std::invoke_result_t<Work&>> run(bool is_large, Work work) {
-        if (!is_large || is_stopped_) {
+        if (!is_large) {
             co_return work();
         }
         std::optional<std::invoke_result_t<Work&>> result;
         const auto keep_result = [&] { result.emplace(work()); };
-        co_await hand_over(keep_result);
+        co_await run_large(keep_result);
         co_return std::move(*result);
+    }
+
+    // The same for large work without a result, which must live until it has ended. Templates with
+    // many instances use this one, because it compiles no coroutine for each.
+    template <class Work>
+    Awaitable<void> run_large(const Work& work) {
+        return hand_over([](const void* erased) { (*static_cast<const Work*>(erased))(); }, &work);
     }
 
     // Waits for the work that has begun. Later work runs on the event loop.
@@ -49,7 +55,7 @@ class Worker {
  private:
     // Resumes on the event loop, and throws what `work` threw. It is no template, because each
     // copy of Asio's machinery takes half a second to compile.
-    Awaitable<void> hand_over(std::function<void()> work);
+    Awaitable<void> hand_over(void (*call)(const void*), const void* work);
 
     Executor executor_;
     std::optional<net::thread_pool> thread_;  // once it is needed

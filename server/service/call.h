@@ -127,13 +127,11 @@ inline std::string_view main_name_of(const Claim& claim) {
                : (written != claim.uses.end() ? *written : claim.uses.front()).common_prefix();
 }
 
-// The defaults for the functions of a call.
-
-// The size of what query_of() has to go through.
+// A call that can be large has bytes_of(): the size of what query_of() has to go through.
 template <class Call>
-std::size_t bytes_of(const Call& /*call*/) {
-    return 0;
-}
+concept CanBeLarge = requires(const Call& call) { bytes_of(call); };
+
+// The defaults for the functions of a call.
 
 // Whether query_of() leaves out what the caller may not read, so that its rights must be
 // current.

@@ -291,15 +291,20 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
                                          ? context.caller.token()->rights
                                          : nullptr;
     const Terms terms{context.caller, options_.max_value_bytes, options_.issuers.get()};
-    const bool is_large = bytes_of(call) > Worker::small_request_bytes_max;
+    bool is_large = false;
+    if constexpr (CanBeLarge<Call>) {
+        is_large = bytes_of(call) > Worker::small_request_bytes_max;
+    }
     Result<Query> query = is_large ? Result<Query>(Problem()) : query_of(call, terms);
     Claim claim = is_large ? Claim() : claim_of(call);
-    if (is_large) {
-        co_await worker_.run(true, [&] {
-            query = query_of(call, terms);
-            claim = claim_of(call);
-            return true;
-        });
+    if constexpr (CanBeLarge<Call>) {
+        if (is_large) {
+            const auto check_large = [&] {
+                query = query_of(call, terms);
+                claim = claim_of(call);
+            };
+            co_await worker_.run_large(check_large);
+        }
     }
     if (!problem) {
         problem = query ? admit(context, claim) : query.error();

@@ -143,7 +143,8 @@ Awaitable<HttpResponse> serve_call(ApiRequest& request) {
     using Parsed = decltype(parse(request));
     Parsed parsed = request.has_large_body() ? Parsed(Problem()) : parse(request);
     if (request.has_large_body()) {
-        parsed = co_await request.parse(parse);
+        const auto parse_large = [&] { parsed = parse(request); };
+        co_await request.service.worker().run_large(parse_large);
     }
     if (!parsed) {
         co_return parsed.error();
@@ -152,11 +153,13 @@ Awaitable<HttpResponse> serve_call(ApiRequest& request) {
     if (!result) {
         co_return result.error();
     }
-    const auto render_result = [&] { return render(request, *result); };
     if (request.has_large_answer()) {
-        co_return co_await request.service.worker().run(true, render_result);
+        HttpResponse response;
+        const auto render_large = [&] { response = render(request, *result); };
+        co_await request.service.worker().run_large(render_large);
+        co_return response;
     }
-    co_return render_result();
+    co_return render(request, *result);
 }
 
 // The `parse` of a call that takes nothing from the request.
