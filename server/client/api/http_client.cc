@@ -4,11 +4,13 @@
 #include <array>
 #include <fstream>
 #include <optional>
+#include <sstream>
 #include <string>
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl/error.hpp>
 #include <boost/asio/ssl/stream.hpp>
+#include <boost/asio/write.hpp>
 #include <boost/beast/core.hpp>
 #include <boost/beast/http.hpp>
 #include <openssl/ssl.h>
@@ -141,7 +143,10 @@ Task exchange(Stream& stream, HttpTransfer& transfer) {
         co_return;
     }
     reply.may_have_arrived = true;
-    const auto [write_error, written] = co_await http::async_write(stream, request, as_value);
+    // Beast's own write would compile the stream's code again for each of its kinds of buffers.
+    const std::string head = (std::ostringstream() << request.base()).str();
+    const std::array<net::const_buffer, 2> parts{net::buffer(head), net::buffer(request.body())};
+    const auto [write_error, written] = co_await net::async_write(stream, parts, as_value);
     // A server that refuses a body may have responded before it was sent completely.
     beast::flat_buffer buffer;
     Parser parser;

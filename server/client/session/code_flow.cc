@@ -6,11 +6,13 @@
 #include <cstdlib>
 #include <cstring>
 #include <optional>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include <boost/asio/write.hpp>
 #include <boost/beast/core.hpp>
 #include <boost/beast/http.hpp>
 #include <fcntl.h>
@@ -159,8 +161,9 @@ server::Task RedirectWaiter::respond(server::Socket socket) {
         response.set(http::field::content_type, "text/plain");
         response.keep_alive(false);
         response.prepare_payload();
+        const std::string bytes = (std::ostringstream() << response.base()).str() + response.body();
         // The code is valid even if the browser doesn't read the response.
-        co_await http::async_write(stream, response, server::as_value);
+        co_await server::net::async_write(stream, server::net::buffer(bytes), server::as_value);
         redirect_ = redirect_ ? redirect_ : found;
     }
     --connections_;
