@@ -21,8 +21,9 @@ inline std::size_t bytes_max(std::unsigned_integral auto /*number*/) {
     return digits_max;
 }
 
-inline char* write(std::string_view text, char* out) {
-    return out + text.copy(out, text.size());
+// Most texts are literals, which need no call once their size is known.
+[[gnu::always_inline]] inline char* write(std::string_view text, char* out) {
+    return std::char_traits<char>::copy(out, text.data(), text.size()) + text.size();
 }
 inline char* write(std::unsigned_integral auto number, char* out) {
     return std::to_chars(out, out + digits_max, number).ptr;

@@ -16,9 +16,10 @@ namespace cairn::server {
 
 // For ASCII. Inline, because a request compares dozens of names, and most differ in size.
 inline bool equal_ignoring_case(std::string_view a, std::string_view b) {
-    return a == b || std::ranges::equal(a, b, [](char x, char y) {
-               return x == y || ((x ^ y) == 0x20 && (x | 0x20) >= 'a' && (x | 0x20) <= 'z');
-           });
+    const auto is_same_letter = [](char x, char y) {
+        return x == y || ((x ^ y) == 0x20 && (x | 0x20) >= 'a' && (x | 0x20) <= 'z');
+    };
+    return a.size() == b.size() && (a == b || std::ranges::equal(a, b, is_same_letter));
 }
 
 // The names and values of a request's headers, in order and as sent.
