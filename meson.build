@@ -85,9 +85,38 @@ endif
 # release compiles each library as one unit, unless there are cores for more (-Dsplit_units). Other builds keep small
 # units, which are faster after a change.
 is_release = get_option('buildtype') == 'release'
+as_one_unit = is_release ? ['unity_size=1000'] : []
+
+# Hot code runs for each request or value of a node, and cold code is the rest. Packages optimize both fully.
 # -O3 only makes the program larger, and slower to compile.
-optimization = get_option('optimization') == '3' ? ['optimization=2'] : []
-as_one_unit = optimization + (is_release ? ['unity_size=1000'] : [])
+hot_level = get_option('optimization') == '3' ? ['optimization=2'] : []
+cold_level = hot_level
+hot_arguments = []
+if is_release and not get_option('optimize_all')
+  # -Og compiles as fast as -O0, which would emit each of the standard library's tiny functions.
+  cold_level = ['optimization=g']
+  if compiler.get_id() == 'gcc'
+    # These passes of -O2 save most of its instructions, and take little of its time.
+    hot_level = ['optimization=1']
+    hot_arguments = [
+      '-fcaller-saves',
+      '-fexpensive-optimizations',
+      '-findirect-inlining',
+      '-finline-functions',
+      '-finline-small-functions',
+      '-fipa-ra',
+      '-fipa-sra',
+      '-foptimize-sibling-calls',
+      '-foptimize-strlen',
+      '-fpartial-inlining',
+      '-fpeephole2',
+      '-freorder-blocks-algorithm=stc',
+      '-fstore-merging',
+      '-ftree-loop-distribute-patterns',
+      '-ftree-slp-vectorize',
+    ]
+  endif
+endif
 pch_arguments = compiler.get_supported_arguments('-fpch-instantiate-templates')
 
 root_include = include_directories('.')
@@ -156,9 +185,7 @@ if is_self_contained
     'spdlog',
     'raft/base/spdlog_source.cc',
     dependencies: spdlog_headers,
-    # Libstdc++ wants some loops unrolled, which code that is optimized for size doesn't do.
-    cpp_args: compiler.get_supported_arguments('-Wno-pass-failed'),
-    override_options: ['unity=off'] + (is_release ? ['optimization=s'] : []),
+    override_options: ['unity=off'] + cold_level,
   )
   spdlog = declare_dependency(link_with: spdlog_library, dependencies: [spdlog_headers, threads])
 endif

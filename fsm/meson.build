@@ -57,7 +57,8 @@ fsm_library = static_library(
   include_directories: root_include,
   implicit_include_directories: false,
   dependencies: proto,
-  override_options: as_one_unit,
+  cpp_args: hot_arguments,
+  override_options: hot_level + as_one_unit,
 )
 fsm = declare_dependency(
   link_with: fsm_library,

@@ -28,10 +28,10 @@ proto_library = static_library(
   include_directories: include_directories('.'),
   cpp_pch: 'pch/precompiled.h',
   # Protobuf's debug checks run for every field, and keep its parser from being inlined.
-  cpp_args: pch_arguments + (is_release ? ['-DNDEBUG'] : []),
+  cpp_args: hot_arguments + pch_arguments + (is_release ? ['-DNDEBUG'] : []),
   dependencies: protobuf,
   # Each source has private names that the others have too, so they can't be compiled as one.
-  override_options: optimization + ['warning_level=0', 'werror=false', 'unity=off'],
+  override_options: hot_level + ['warning_level=0', 'werror=false', 'unity=off'],
 )
 
 proto = declare_dependency(

@@ -18,7 +18,8 @@ raft_core_library = static_library(
   ),
   include_directories: root_include,
   implicit_include_directories: false,
-  override_options: as_one_unit,
+  cpp_args: hot_arguments,
+  override_options: hot_level + as_one_unit,
 )
 raft_core = declare_dependency(link_with: raft_core_library, include_directories: root_include)
 
@@ -46,7 +47,7 @@ raft_io_library = static_library(
     'peers/asio_source.cc',
     'peers/codec.cc',
     'peers/copy_detector.cc',
-  'peers/dialer.cc',
+    'peers/dialer.cc',
     'peers/frame_reader.cc',
     'peers/handshake.cc',
     'peers/listening.cc',
@@ -63,7 +64,8 @@ raft_io_library = static_library(
   ),
   include_directories: root_include,
   dependencies: [boost_asio, openssl, proto, spdlog],
-  override_options: as_one_unit,
+  cpp_args: hot_arguments,
+  override_options: hot_level + as_one_unit,
 )
 raft_io = declare_dependency(
   link_with: raft_io_library,

@@ -177,14 +177,13 @@ identity_sources = files(
   'identity/configured_issuers.cc',
   'identity/issuer.cc',
   'identity/issuer_calls.cc',
+  'identity/issuer_file.cc',
   'identity/issuer_http.cc',
   'identity/jose.cc',
   'identity/jwt.cc',
   'identity/key_set.cc',
   'identity/shared_issuers.cc',
 )
-# It is with the commands, which have the TOML parser.
-issuer_file_source = files('identity/issuer_file.cc')
 
 # the only way to the node: typed calls and subscriptions, with rights and audit
 service_sources = files(
@@ -408,69 +407,150 @@ dashboard_library = static_library(
   implicit_include_directories: false,
 )
 
+# Most folders of the node are hot (see ../meson.build). These files of them administer, sign in, report or start.
+cold_exceptions = files(
+  'base/address.cc',
+  'base/atomic_file.cc',
+  'base/backup_trailer.cc',
+  'base/byte_size.cc',
+  'base/endpoint.cc',
+  'base/file_access.cc',
+  'base/launcher.cc',
+  'base/machine.cc',
+  'base/moment.cc',
+  'base/nearest_word.cc',
+  'base/shell_word.cc',
+  'etcd/methods/auth_methods.cc',
+  'etcd/methods/cluster_methods.cc',
+  'etcd/methods/health_methods.cc',
+  'etcd/methods/snapshot_stream.cc',
+  'gateway/formats/cluster_json.cc',
+  'gateway/routes/client_routes.cc',
+  'gateway/routes/cluster_routes.cc',
+  'gateway/routes/dashboard_routes.cc',
+  'gateway/routes/store_routes.cc',
+  'gateway/routes/token_routes.cc',
+  'gateway/routes/user_routes.cc',
+  'gateway/routes/waiter_routes.cc',
+  'identity/code_redeemer.cc',
+  'identity/configured_issuers.cc',
+  'identity/issuer.cc',
+  'identity/issuer_calls.cc',
+  'identity/issuer_file.cc',
+  'identity/issuer_http.cc',
+  'identity/jose.cc',
+  'identity/jwt.cc',
+  'identity/key_set.cc',
+  'node/catalog/catalog_client.cc',
+  'node/catalog/certificate_names.cc',
+  'node/catalog/cluster_access.cc',
+  'node/catalog/file_eraser.cc',
+  'node/catalog/first_state.cc',
+  'node/catalog/store_admin.cc',
+  'node/catalog/store_creator.cc',
+  'node/catalog/uploads.cc',
+  'node/cluster_status.cc',
+  'node/members/address_book.cc',
+  'node/members/member_limits.cc',
+  'node/members/member_records.cc',
+  'node/members/member_removal.cc',
+  'node/members/membership.cc',
+  'node/members/upgrade_keeper.cc',
+  'node/migration/migrations.cc',
+  'node/node_health.cc',
+  'node/peers/leader_balancer.cc',
+  'node/peers/link_probe.cc',
+  'node/resources/disk_plan.cc',
+  'node/store_health.cc',
+  'node/stored_data.cc',
+  'observe/gateway_metrics.cc',
+  'observe/logging.cc',
+  'observe/metrics_builder.cc',
+  'observe/metrics_history.cc',
+  'observe/node_metrics.cc',
+  'observe/process_metrics.cc',
+  'observe/recent_metrics.cc',
+  'observe/store_metrics.cc',
+  'observe/store_totals.cc',
+  'service/certificate_calls.cc',
+  'service/client_report.cc',
+  'service/cluster_calls.cc',
+  'service/passwords/bcrypt.cc',
+  'service/passwords/password_queue.cc',
+  'service/sign_in.cc',
+  'service/store_calls.cc',
+  'service/token_calls.cc',
+  'service/token_json.cc',
+  'service/user_calls.cc',
+  'store/node_problem.cc',
+  'store/snapshot/backup_download.cc',
+  'store/snapshot/backup_service.cc',
+  'store/snapshot/new_cluster.cc',
+  'store/snapshot/snapshot_sender.cc',
+  'store/snapshot/state_loader.cc',
+)
+# These files of the cold folders run a node.
+hot_exceptions = files('program/allocator.cc', 'program/raft_thread.cc')
+
+hot_sources = hot_exceptions
+cold_sources = []
+foreach source : (
+  base_sources + budget_sources + node_sources + observe_sources + identity_sources + service_sources + plan_sources
+  + connection_sources + gateway_sources + etcd_method_sources + etcd_transport_sources
+)
+  if source in cold_exceptions
+    cold_sources += source
+  else
+    hot_sources += source
+  endif
+endforeach
+foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
+  if source not in hot_exceptions
+    cold_sources += source
+  endif
+endforeach
+
 library_options = {
   'include_directories': root_include,
   'implicit_include_directories': false,
-  'cpp_pch': 'base/precompiled.h',
-  'cpp_args': pch_arguments,
   'dependencies': [boost_asio, openssl, nghttp2, liburing, libyaml, zlib, jose, proto, nlohmann_json, cli11, spdlog],
 }
-
-# What reads options, or waits for a cluster or a process, is optimized only in packages. That halves the time to compile it.
-# Only these files of it are busy: they run a node, or work on every change of a backup or every key of etcd.
-busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
-busy_names += ['backup_directory.cc', 'point_in_time.cc', 'store_follower.cc', 'bolt_file.cc']
-busy_names += ['etcd_import.cc', 'etcd_snapshot_reader.cc', 'etcd_snapshot_writer.cc']
-busy_sources = []
-command_sources = []
-foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
-  if import('fs').name(source) in busy_names
-    busy_sources += source
-  else
-    command_sources += source
-  endif
-endforeach
-
-# Each library has files that use the same templates. On two cores, the first takes about as long as the other two.
-# `split_size` is the number of files in a unit with -Dsplit_units. It is a multiple of the size of small units, so each
-# unit begins where tests/small_units has shown that a file includes what it uses.
-parts = {
-  'gateway': {
-    'sources': [etcd_method_sources, connection_sources, gateway_sources, etcd_transport_sources, client_data_sources],
-    'split_size': 16,
-  },
-  'node': {
-    'sources': [node_sources, observe_sources, budget_sources, identity_sources, service_sources, plan_sources, base_sources, busy_sources, openapi_source],
-    'split_size': 24,
-  },
-  'commands': {'sources': [command_sources, issuer_file_source, completion_source], 'split_size': 40},
-}
-command_optimization = [get_option('optimize_commands') ? 'optimization=s' : 'optimization=0']
-libraries = []
-foreach name, part : parts
-  options = optimization
-  if is_release
-    options = name == 'commands' ? command_optimization : optimization
-    options += 'unity_size=@0@'.format(get_option('split_units') ? part['split_size'] : 1000)
-  endif
-  libraries += static_library('cairn_' + name, part['sources'], override_options: options, kwargs: library_options)
-endforeach
-fast_libraries = [libraries[0], libraries[1]]
-last_library = libraries[2]
+unit_options = as_one_unit
+header_arguments = ['-include', meson.current_source_dir() / 'base/precompiled.h']
+if get_option('split_units') or not is_release
+  # Precompiling pays only for several units.
+  library_options += {'cpp_pch': 'base/precompiled.h'}
+  header_arguments = pch_arguments
+  unit_options = is_release ? ['unity_size=32'] : []
+endif
+hot_library = static_library(
+  'cairn_hot',
+  hot_sources,
+  cpp_args: hot_arguments + header_arguments,
+  override_options: hot_level + unit_options,
+  kwargs: library_options,
+)
+cold_library = static_library(
+  'cairn_cold',
+  [cold_sources, completion_source, openapi_source],
+  cpp_args: header_arguments,
+  override_options: cold_level + unit_options,
+  kwargs: library_options,
+)
 
 # Of a template that several units instantiate, the linker keeps the first copy. That must be an optimized one, so
-# the commands come last, and the program takes the others before anything asks for them.
+# the cold library comes last, and the program takes the hot one before anything asks for it.
 server = declare_dependency(
-  link_with: [fast_libraries, dashboard_library, version_library],
+  link_with: [hot_library, dashboard_library, version_library],
   include_directories: root_include,
-  dependencies: [raft_io, fsm, boost_asio, proto, nlohmann_json, cli11, spdlog, declare_dependency(link_with: last_library)],
+  dependencies: [raft_io, fsm, boost_asio, proto, nlohmann_json, cli11, spdlog, declare_dependency(link_with: cold_library)],
 )
 
 executable(
   'cairn',
   'program/main.cc',
   is_self_contained ? ['program/old_glibc.cc'] : [],
-  link_whole: fast_libraries,
+  link_whole: hot_library,
   dependencies: [jemalloc, server],
   install: true,
 )

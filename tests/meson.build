@@ -232,7 +232,8 @@ test_files = {
 # Optimized builds compile many test files as one, which is much faster from scratch. Builds for debugging compile each
 # file alone, which is faster after a change.
 test_sources = test_files
-if get_option('unity') == 'on' and get_option('optimization') not in ['plain', '0']
+are_tests_joined = get_option('unity') == 'on' and get_option('optimization') not in ['plain', '0']
+if are_tests_joined
   join_tests = find_program('join_tests.py')
   files_per_unit_max = 64
   foreach name, all : test_files
@@ -257,62 +258,75 @@ endif
 # With fast asserts, an exception in a CHECK fails and ends the test case.
 test_arguments = ['-DDOCTEST_CONFIG_SUPER_FAST_ASSERTS', pch_arguments]
 
-busy_core_tests = static_library(
-  'busy_core_tests',
-  test_sources['busy'],
-  extra_files: test_files['busy'],
-  cpp_pch: 'support/precompiled_core.h',
-  cpp_args: test_arguments,
-  dependencies: [raft_core, fsm, doctest],
-  override_options: ['optimization=1', 'unity=off'],
-)
+# Each is compiled once for all programs.
+doctest_mains = {}
+foreach name, dependencies : {'main': [doctest], 'node_main': [doctest, spdlog]}
+  library = static_library(
+    'doctest_' + name,
+    'unit' / name + '.cc',
+    dependencies: dependencies,
+    override_options: ['optimization=0', 'unity=off'],
+  )
+  doctest_mains += {name: declare_dependency(link_whole: library, dependencies: dependencies)}
+endforeach
+
+core_group = {'main': 'main', 'dependencies': [raft_core, fsm, doctest], 'header': 'support/precompiled_core.h'}
+test_groups = {
+  # The program's own code is as it is shipped; optimizing what calls it usually only takes time.
+  'busy': core_group + {'optimization': '1'},
+  'core': core_group,
+  'raft_io': {'main': 'node_main', 'dependencies': [raft_io, doctest]},
+  'node': {'main': 'node_main', 'dependencies': [server, doctest], 'header': 'support/precompiled.h'},
+}
+test_libraries = {}
+foreach name, group : test_groups
+  options = {'cpp_args': test_arguments, 'dependencies': group['dependencies']}
+  # Precompiling pays only for several units.
+  if 'header' in group and test_sources[name].length() > 1
+    options += {'cpp_pch': group['header']}
+  endif
+  library = static_library(
+    name + '_test_cases',
+    test_sources[name],
+    extra_files: test_files[name],
+    override_options: ['optimization=' + group.get('optimization', '0'), 'unity=off'],
+    kwargs: options,
+  )
+  test_libraries += {name: library}
+endforeach
 
 test_programs = {
-  'core': {
-    'tier': 'quick',
-    'main': files('unit/main.cc'),
-    'optimized': [raft_core_library, fsm_library, proto_library],
-    'more_tests': [busy_core_tests],
-    'options': {'cpp_pch': 'support/precompiled_core.h', 'dependencies': [raft_core, fsm, doctest]},
-  },
-  'raft_io': {
-    'tier': 'quick',
-    'main': files('unit/node_main.cc'),
-    'optimized': [raft_io_library, raft_core_library, proto_library],
-    'more_tests': [],
-    'options': {'dependencies': [raft_io, doctest]},
-  },
+  'core': {'tier': 'quick', 'groups': ['busy', 'core'], 'tested': [raft_core_library, fsm_library, proto_library]},
+  'raft_io': {'tier': 'quick', 'groups': ['raft_io'], 'tested': [raft_io_library, raft_core_library, proto_library]},
   'node': {
     'tier': 'regular',
-    'main': files('unit/node_main.cc'),
-    'optimized': [fast_libraries, raft_io_library, raft_core_library, fsm_library, proto_library, last_library],
-    'more_tests': [],
-    'options': {
-      'cpp_pch': 'support/precompiled.h',
-      'dependencies': [server, doctest],
-    },
+    'groups': ['node'],
+    'tested': [hot_library, raft_io_library, raft_core_library, fsm_library, proto_library, cold_library],
   },
 }
 foreach name, program : test_programs
-  # The program's own code is as it is shipped; optimizing what calls it only takes time.
-  options = program['options'] + {
-    'extra_files': test_files[name],
-    'cpp_args': test_arguments,
-    'override_options': ['optimization=0', 'unity=off'],
-  }
-  sources = [test_sources[name], program['main']]
-  if is_release
-    # The linker keeps the first copy of each template. If that were the tests' own, nothing would run optimized.
-    cases = static_library(name + '_test_cases', sources, kwargs: options)
-    linked = executable(
-      name + '_tests',
-      link_whole: [program['optimized'], program['more_tests'], cases],
-      dependencies: options['dependencies'],
-    )
-  else
-    linked = executable(name + '_tests', sources, link_whole: program['more_tests'], kwargs: options)
-  endif
+  dependencies = [test_groups[name]['dependencies'], doctest_mains[test_groups[name]['main']]]
+  # The linker keeps the first copy of each template. If that were the tests' own, nothing would run optimized.
+  libraries = is_release ? program['tested'] : []
+  case_objects = {}
+  support_objects = []
+  foreach group : program['groups']
+    libraries += test_libraries[group]
+    foreach file : are_tests_joined ? [] : test_files[group]
+      folder = import('fs').name(import('fs').parent(file))
+      if folder == 'support'
+        support_objects += test_libraries[group].extract_objects(file)
+      else
+        case_objects += {folder + '-' + import('fs').stem(file): test_libraries[group].extract_objects(file)}
+      endif
+    endforeach
+  endforeach
+  linked = executable(name + '_tests', link_whole: libraries, dependencies: dependencies)
   test(name + '_tests', linked, suite: program['tier'], timeout: 300)
+  # For tests/one.
+  foreach label, object : case_objects
+    executable('one-' + label, objects: [object, support_objects], dependencies: dependencies, build_by_default: false)
+  endforeach
 endforeach
 
 # The load of tests/bench/etcd_api.

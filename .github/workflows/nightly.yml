@@ -63,8 +63,8 @@ jobs:
           fetch-depth: 0  # it builds an earlier commit
       - uses: ./.github/actions/prepare-tests
       # Clang, as for the release that it is compared with.
-      - run: deploy/install-packages test && CXX=clang++-22 deploy/build -- server/cairn
-      - run: tests/bench/against b0acf36 --binary build/server/cairn --no-install
+      - run: deploy/install-packages test && CXX=clang++-22 deploy/build build-optimized -Doptimize_all=true -- server/cairn
+      - run: tests/bench/against b0acf36 --binary build-optimized/server/cairn --no-install
 
   clang:
     name: with the compiler of the release files

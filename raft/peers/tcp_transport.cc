@@ -6,6 +6,7 @@
 #include <boost/asio/io_context.hpp>
 #include <spdlog/spdlog.h>
 
+#include "raft/base/compiled_fmt.h"
 #include "raft/peers/handshake.h"
 #include "raft/peers/peer_acceptor.h"
 #include "raft/peers/peer_link.h"

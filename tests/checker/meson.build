@@ -15,6 +15,7 @@ checkers_library = static_library(
   ),
   include_directories: root_include,
   dependencies: nlohmann_json,
+  override_options: ['optimization=1', 'unity_size=64'],
 )
 checkers = declare_dependency(link_with: checkers_library, include_directories: root_include)
 checker_tests = executable(
@@ -28,10 +29,9 @@ checker_tests = executable(
     'recording_test.cc',
     'simulated_register.cc',
     'stream_check_test.cc',
-    '../unit/main.cc',
   ),
   include_directories: root_include,
-  dependencies: [checkers, doctest],
+  dependencies: [checkers, doctest_mains['main']],
 )
 test('checker_tests', checker_tests, suite: 'long', timeout: 300)
 
@@ -41,4 +41,5 @@ executable(
   files('check_history.cc'),
   include_directories: root_include,
   dependencies: checkers,
+  override_options: ['optimization=1'],
 )

@@ -44,11 +44,17 @@ def included(paths):
 
 def without_precompiled_header(arguments):
     """Clang can't read that of GCC. Files must also compile without it, because fuzzers and the simulation have none."""
-    for first, count in (("-fpch-preprocess", 3), ("-include-pch", 2)):  # GCC's is followed by -include and the header
+    # GCC's option is followed by -include and the header. A library of one unit includes the header as text.
+    for first, count in (("-fpch-preprocess", 3), ("-include-pch", 2), ("-include", 2)):
         if first in arguments:
             at = arguments.index(first)
             return arguments[:at] + arguments[at + count:]
     return arguments
+
+
+def without_code_generation(arguments):
+    """Clang doesn't know many of GCC's options with -f. Only those of sanitizers change what the source means."""
+    return [each for each in arguments if not each.startswith("-f") or each.startswith("-fsanitize")]
 
 
 def units_of_build(build_directory):
@@ -59,7 +65,7 @@ def units_of_build(build_directory):
         for group in target["target_sources"]:
             if group.get("language") != "cpp":  # Meson also lists the linker and custom commands
                 continue
-            arguments = without_precompiled_header(group["parameters"])
+            arguments = without_code_generation(without_precompiled_header(group["parameters"]))
             # With unity=on, Meson generates files that include several sources.
             joined = [os.path.normpath(name) for generated in group["generated_sources"] if "-unity" in generated
                       for name in re.findall(r"^#include<(.+)>$", text_of(generated), re.MULTILINE)]

@@ -90,16 +90,16 @@ test(
 
 backup_sim_tests = executable(
   'backup_sim_tests',
-  files('../unit/node_main.cc', 'backup/backup_test.cc', 'backup/round_trip_test.cc', 'backup/stop_test.cc'),
-  dependencies: [sim, doctest],
+  files('backup/backup_test.cc', 'backup/round_trip_test.cc', 'backup/stop_test.cc'),
+  dependencies: [sim, doctest_mains['node_main']],
   override_options: ['optimization=0'],
 )
 test('backup_sim_tests', backup_sim_tests, suite: 'quick', timeout: 300)
 
 backup_sweep_tests = executable(
   'backup_sweep_tests',
-  files('../unit/node_main.cc', 'backup/restore_sweep_test.cc', 'backup/service_sweep_test.cc'),
-  dependencies: [sim, doctest],
+  files('backup/restore_sweep_test.cc', 'backup/service_sweep_test.cc'),
+  dependencies: [sim, doctest_mains['node_main']],
   override_options: ['optimization=1'],
 )
 test('backup_sweep_tests', backup_sweep_tests, timeout: 900)

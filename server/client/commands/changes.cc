@@ -27,7 +27,7 @@ struct ChangeLogOptions {
 };
 
 // Returns a printable phrase that says what is special about a change. It may be empty.
-std::string note_of(const Json& change) {
+std::string change_note(const Json& change) {
     const Json& value =
         string_of(change, "type") == "deleted" ? member_of(change, "prev_value") : change;
     const std::string lease = name_of(value, "lease");
@@ -54,7 +54,7 @@ std::string change_lines(const Json& change, bool with_diff) {
                        : is_deleted        ? "delete"
                        : type == "created" ? "create"
                                            : "update",
-                       server::printable(name_of(change)), note_of(change),
+                       server::printable(name_of(change)), change_note(change),
                        move.empty() ? "" : " (" + move + ")",
                        with_diff ? value_diff(name_of(change), value_bytes(before).value_or(""),
                                               is_deleted ? "" : value_bytes(change).value_or(""))

@@ -21,7 +21,7 @@ OLD_TOOLCHAIN = {"g++": "! grep -q __GNUC__", "node": "echo v18.20.4", "npm": ""
 DEBIAN = {"ninja": RECORD, "pkg-config": "", "protoc": "", "curl": "", "jq": "",
           "meson": 'echo "meson $* CXX=$CXX" >>"$HOME/calls"; echo 1.5.0\n'
                    '[ "$1" != setup ] || [ "$2" = --wipe ] || { mkdir "$2"; touch "$2/build.ninja"; }',
-          "python3": '[ "$2" = 1280 ] && echo "${SPLIT_JOBS:-2}" || echo "${WHOLE_JOBS:-2}"'}
+          "python3": '[ "$2" = 1792 ] && echo "${SPLIT_JOBS:-2}" || echo "${WHOLE_JOBS:-2}"'}
 TOOLS = {**DEBIAN, **TOOLCHAIN}
 # Each installs the tools that wait for it in $HOME.
 APT = {"dpkg-query": "", "apt-get": f'{RECORD}cp "$HOME"/debian/* "${{0%/*}}"'}
