@@ -43,6 +43,7 @@ add_project_arguments(
     '-Wunused',
     '-Wno-missing-designated-field-initializers',
     '-fno-strict-aliasing',
+    '-ftrack-macro-expansion=0',  # saves time and memory; GCC still reports the line that uses a macro
   ),
   language: 'cpp',
 )
