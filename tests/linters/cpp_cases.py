@@ -13,6 +13,8 @@ struct Object { std::string name; bool ok() const; };
 struct Options { bool flag = false; Text text = {}; };
 Object make(); Text text(); bool use(const Text&); bool both(bool, bool); bool take(Object, bool);
 Ready<bool> ask(bool = true); Ready<Text> fetch(); Ready<bool> call(int, Options);
+extern bool shared; struct Guarded { bool flag = shared && make().ok(); }; struct Outer { int size; Guarded inner; };
+Ready<bool> by_default(bool = shared && make().ok()); Ready<bool> guard(Guarded); Ready<bool> nest(Outer);
 bool operator&&(Object, Object);
 #define BOTH(left, right) ((left) && (right))
 #define AWAIT(awaitable) co_await awaitable"""
@@ -43,6 +45,9 @@ ALSO_FORBIDDEN = (
     "if (c || co_await ask()) {}",
     "b = c && AWAIT(ask());",
     "co_yield c && make().ok();",
+    "co_await by_default();",
+    "co_await guard({});",
+    "co_await nest({.size = 1});",
     "b = co_await ask([both = c && b] { return both; }());",
     "auto inner = [](bool d) -> Task { co_return d && co_await ask(); };",
     "auto generic = [](auto d) -> Task { co_return d && co_await d; };",
@@ -52,6 +57,7 @@ ALLOWED = (
     "if (c && b) { co_await ask(); }",
     "if (c && b) co_await ask(); else if (co_await ask()) {}",
     "if (Text first = co_await fetch(); c && use(first)) {}",
+    "co_await by_default(c); co_await guard({.flag = c});",
     "bool first = c && b, second = co_await ask();",
     "co_await ask([&] { return c && make().ok(); }());",
     "b = c && use(([]() -> Task { co_return co_await ask(); }, text()));",

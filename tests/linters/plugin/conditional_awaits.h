@@ -6,6 +6,7 @@
 
 #include <clang/AST/DynamicRecursiveASTVisitor.h>
 #include <clang/AST/ExprCXX.h>
+#include <llvm/ADT/STLExtras.h>
 
 #include "tests/linters/plugin/report.h"
 
@@ -59,10 +60,35 @@ class ConditionalAwaits : public clang::DynamicRecursiveASTVisitor {
         return llvm::isa<clang::AbstractConditionalOperator>(expression);
     }
 
+    // A statement within the expression, such as a lambda's body, doesn't count.
+    static bool contains_condition(const clang::Stmt* statement) {
+        const auto* expression = llvm::dyn_cast_or_null<clang::Expr>(statement);
+        if (expression == nullptr) {
+            return false;
+        }
+        if (const auto* argument = llvm::dyn_cast<clang::CXXDefaultArgExpr>(expression)) {
+            return contains_condition(argument->getExpr());
+        }
+        if (const auto* member = llvm::dyn_cast<clang::CXXDefaultInitExpr>(expression)) {
+            return contains_condition(member->getExpr());
+        }
+        return is_conditional(*expression) ||
+               llvm::any_of(expression->children(), contains_condition);
+    }
+
+    // The visitor skips default arguments and the members that a list leaves out, although they
+    // are part of the expression.
+    static bool hides_condition(const clang::Expr& expression) {
+        if (const auto* list = llvm::dyn_cast<clang::InitListExpr>(&expression)) {
+            return contains_condition(list->isSemanticForm() ? list : list->getSemanticForm());
+        }
+        return llvm::isa<clang::CXXDefaultArgExpr>(expression) && contains_condition(&expression);
+    }
+
     void record(const clang::Expr& expression) {
         if (llvm::isa<clang::CoroutineSuspendExpr, clang::DependentCoawaitExpr>(expression)) {
             current_->suspension = expression.getBeginLoc();
-        } else if (is_conditional(expression)) {
+        } else if (is_conditional(expression) || hides_condition(expression)) {
             current_->has_condition = true;
         }
     }
