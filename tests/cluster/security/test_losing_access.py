@@ -146,7 +146,7 @@ class Way:
 
 
 HOLDERS = {
-    "token": Holder(Row.token, {"token", "store"}, long_in=("default",)),
+    "token": Holder(Row.token, {"token", "store"}),
     "session_of_a_token": Holder(lambda row: row.session_of(row.token()), {"token", "session", "store"},
                                  long_in=("default", "tenant")),
     "bound_certificate": Holder(Row.bound_certificate, {"token", "store"}, long_in=("tenant",)),
