@@ -196,10 +196,16 @@ def test_warnings_are_errors_only_in_ci_and_options_stay(directory):
 
 def test_units_are_split_for_many_cores_or_little_memory(directory):
     machine = Machine(directory, TOOLS)
-    cases = ((2, 2, False, 2), (4, 4, False, 4), (8, 8, True, 8), (1, 2, True, 2), (0, 0, True, 1))
+    cases = ((2, 2, False, 2), (2, 4, False, 4), (8, 8, True, 8), (1, 2, True, 2), (1, 1, False, 1), (0, 0, True, 1))
     for whole, split, is_split, jobs in cases:
-        _, calls = machine.run("build", os.path.join(directory, str(whole)), WHOLE_JOBS=str(whole), SPLIT_JOBS=str(split))
+        build = os.path.join(directory, f"{whole}-{split}")
+        _, calls = machine.run("build", build, WHOLE_JOBS=str(whole), SPLIT_JOBS=str(split))
         assert ("-Dsplit_units=true" in calls) == is_split and f" -j {jobs}" in calls, calls
+    # A directory keeps its whole units only while one of them fits, or if they are asked for.
+    build = os.path.join(directory, "2-2")
+    assert "meson setup" not in machine.run("build", build, WHOLE_JOBS="1", SPLIT_JOBS="2")[1]
+    assert "meson setup" not in machine.run("build", build, "-Dsplit_units=false", WHOLE_JOBS="0", SPLIT_JOBS="1")[1]
+    assert "-Dsplit_units=true" in machine.run("build", build, WHOLE_JOBS="0", SPLIT_JOBS="1")[1]
 
 
 def test_jobs_fit_the_limits_of_a_container(directory):
