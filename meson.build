@@ -88,7 +88,7 @@ endif
 is_release = get_option('buildtype') == 'release'
 as_one_unit = is_release ? ['unity_size=1000'] : []
 
-# Hot code runs for each request or value of a node, and cold code is the rest. Packages optimize both fully.
+# Hot code runs for each request or value, and cold code is the rest. Packages optimize both fully.
 # -O3 only makes the program larger, and slower to compile.
 hot_level = get_option('optimization') == '3' ? ['optimization=2'] : []
 cold_level = hot_level
@@ -186,7 +186,8 @@ if is_self_contained
     'spdlog',
     'raft/base/spdlog_source.cc',
     dependencies: spdlog_headers,
-    override_options: ['unity=off'] + cold_level,
+    cpp_args: hot_arguments,  # the access log and the audit log format each request
+    override_options: ['unity=off'] + hot_level,
   )
   spdlog = declare_dependency(link_with: spdlog_library, dependencies: [spdlog_headers, threads])
 endif

@@ -451,7 +451,6 @@ cold_exceptions = files(
   'node/catalog/uploads.cc',
   'node/cluster_status.cc',
   'node/members/address_book.cc',
-  'node/members/member_limits.cc',
   'node/members/member_records.cc',
   'node/members/member_removal.cc',
   'node/members/membership.cc',
@@ -473,7 +472,6 @@ cold_exceptions = files(
   'observe/store_metrics.cc',
   'observe/store_totals.cc',
   'service/certificate_calls.cc',
-  'service/client_report.cc',
   'service/cluster_calls.cc',
   'service/passwords/bcrypt.cc',
   'service/passwords/password_queue.cc',
@@ -486,13 +484,12 @@ cold_exceptions = files(
   'store/snapshot/backup_download.cc',
   'store/snapshot/backup_service.cc',
   'store/snapshot/new_cluster.cc',
-  'store/snapshot/snapshot_sender.cc',
   'store/snapshot/state_loader.cc',
 )
-# These files of the cold folders run a node.
+# These files of a cold folder run a node.
 hot_exceptions = files('program/allocator.cc', 'program/raft_thread.cc')
 
-hot_sources = hot_exceptions
+hot_sources = hot_exceptions + backup_value_sources + tools_value_sources + client_value_sources
 cold_sources = []
 foreach source : (
   base_sources + budget_sources + node_sources + observe_sources + identity_sources + service_sources + plan_sources

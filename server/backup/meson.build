@@ -1,5 +1,10 @@
-backup_sources = files(
+# These are hot (see ../meson.build): they work on each change of a backup.
+backup_value_sources = files(
   'backup_directory.cc',
+  'point_in_time.cc',
+  'store_follower.cc',
+)
+backup_sources = files(
   'backup_layout.cc',
   'backup_listing.cc',
   'backup_reader.cc',
@@ -17,11 +22,9 @@ backup_sources = files(
   'follower.cc',
   'full_backup.cc',
   'offsite_copy.cc',
-  'point_in_time.cc',
   'remote_files.cc',
   'restore_plan.cc',
   'retention.cc',
-  'store_follower.cc',
   'store_lifetimes.cc',
   'stores.cc',
   'upload_plan.cc',

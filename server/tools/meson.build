@@ -1,13 +1,16 @@
-tools_sources = files(
+# These are hot (see ../meson.build): they work on each key of etcd's snapshots.
+tools_value_sources = files(
   'bolt_file.cc',
+  'etcd_import.cc',
+  'etcd_snapshot_reader.cc',
+  'etcd_snapshot_writer.cc',
+)
+tools_sources = files(
   'certs.cc',
   'convert_command.cc',
   'directory_lock.cc',
   'dump.cc',
   'dump_reader.cc',
-  'etcd_import.cc',
-  'etcd_snapshot_reader.cc',
-  'etcd_snapshot_writer.cc',
   'etcd_users.cc',
   'external_command.cc',
   'piped_file.cc',
