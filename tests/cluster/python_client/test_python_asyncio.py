@@ -273,6 +273,10 @@ def test_a_later_loop_resumes_a_stream_and_learns_that_a_folder_has_stopped(clus
             await cairn.set("{name}/a", "1")
             print(dict(folder.values), folder.is_current(), folder.error and folder.error.code, (await anext(events)).value)
         folder, events = asyncio.run(load())
+        # A connection that outlives its loop warns only if the collector happens to find it before its response.
+        import aiohttp, gc
+        gc.collect()
+        assert not any(isinstance(each, aiohttp.connector.Connection) for each in gc.get_objects())
         asyncio.run(main())""")
     assert lines == ["{} False CLOSED 1"] and log.count("Stopped following") == 1, (lines, log)
 

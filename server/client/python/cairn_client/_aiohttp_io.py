@@ -83,11 +83,13 @@ def _new_session() -> aiohttp.ClientSession:
                                  skip_auto_headers=("Accept-Encoding", "Content-Type"))
 
 
-async def _closing(sessions: list[aiohttp.ClientSession]) -> AsyncGenerator[None, None]:
+async def _closing(sessions: list[aiohttp.ClientSession], streams: "weakref.WeakSet[_Body]") -> AsyncGenerator[None, None]:
     """asyncio.run() closes async generators after its last task, so no connection outlives its loop."""
     try:
         yield
     finally:
+        for body in streams:
+            body.close()
         for session in sessions:
             await session.close()
 
@@ -321,7 +323,7 @@ class AiohttpIo:
     async def _open_session(self) -> aiohttp.ClientSession:
         self._enter_loop()
         if self._closer is None:
-            self._closer = _closing(self._sessions)
+            self._closer = _closing(self._sessions, self._streams)
             await anext(self._closer)
         if self._session is None:
             self._session = _new_session()
