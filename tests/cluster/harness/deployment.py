@@ -45,6 +45,7 @@ class Scripts:
             os.symlink("/bin/true", os.path.join(directory, "deploy", name))
         os.makedirs(os.path.join(directory, "build", "server"))
         os.symlink(harness.binary, os.path.join(directory, "build", "server", "cairn"))
+        os.symlink("build", os.path.join(directory, "build-optimized"))
 
     def run(self, name, *arguments, status=0, through=None, **variables):
         """`through` is another path to the tree. With the status None, any is right."""
