@@ -87,7 +87,7 @@ class ShortNames {
         return found;
     }
 
-    // What is in an inline or anonymous namespace is also in the namespace around that.
+    // A name in an inline or anonymous namespace is also visible in the enclosing namespace.
     static llvm::SmallVector<const clang::DeclContext*, 4> homes_of(const clang::NamedDecl& named) {
         llvm::SmallVector<const clang::DeclContext*, 4> homes;
         for (const clang::DeclContext* home = named.getDeclContext();; home = home->getParent()) {

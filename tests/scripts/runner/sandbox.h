@@ -37,7 +37,7 @@ class Sandbox {
 
     // It has the current directory "work", and "home" and "tmp" for the environment.
     const std::string& root() const { return root_; }
-    // Of the user's variables, only PATH is among these.
+    // The sandbox inherits only PATH from the user's environment.
     const EnvironmentVariables& environment() const { return environment_; }
     // Returns the absolute path. Throws if it, or a link on its way, leads out of root().
     std::filesystem::path path_of(const std::string& path) const;
