@@ -16,7 +16,8 @@ Awaitable<void> Worker::hand_over(void (*call)(const void*), const void* work) {
         thread_.emplace(1);
     }
     const auto start = [this, call, work](auto handler) {
-        net::post(*thread_, [loop = net::make_work_guard(executor_), call, work,
+        ++unfinished_count_;
+        net::post(*thread_, [this, loop = net::make_work_guard(executor_), call, work,
                              handler = std::move(handler)]() mutable {
             std::exception_ptr exception;
             try {
@@ -24,9 +25,11 @@ Awaitable<void> Worker::hand_over(void (*call)(const void*), const void* work) {
             } catch (...) {
                 exception = std::current_exception();
             }
-            net::post(loop.get_executor(), [exception, handler = std::move(handler)]() mutable {
-                std::move(handler)(exception);
-            });
+            net::post(loop.get_executor(),
+                      [this, exception, handler = std::move(handler)]() mutable {
+                          --unfinished_count_;
+                          std::move(handler)(exception);
+                      });
         });
     };
     co_await net::async_initiate<const net::deferred_t, void(std::exception_ptr)>(start,

@@ -45,6 +45,9 @@ class Worker {
         return hand_over([](const void* erased) { (*static_cast<const Work*>(erased))(); }, &work);
     }
 
+    // Whether any caller still waits for its work.
+    bool is_busy() const { return unfinished_count_ != 0; }
+
     // Waits for the work that has begun. Later work runs on the event loop.
     void stop() {
         if (!std::exchange(is_stopped_, true) && thread_) {
@@ -59,6 +62,7 @@ class Worker {
 
     Executor executor_;
     std::optional<net::thread_pool> thread_;  // once it is needed
+    std::size_t unfinished_count_ = 0;
     bool is_stopped_ = false;
 };
 

@@ -124,7 +124,8 @@ class ScriptNode::Parts {
     }
 
     // The gateway runs only while the host has nothing to do. So it doesn't matter when the worker
-    // thread finishes.
+    // thread finishes. This waits for that thread, because a deadline that is set after the time
+    // has advanced would never pass.
     void settle() {
         do {
             settle_host();
@@ -133,7 +134,7 @@ class ScriptNode::Parts {
                     tick();
                 }
             }
-        } while (context.poll() > 0);
+        } while (context.poll() > 0 || (is_worker_busy() && context.run_one() > 0));
     }
 
     void tick() {
@@ -145,6 +146,8 @@ class ScriptNode::Parts {
     std::string address;
 
  private:
+    bool is_worker_busy() const { return direct_gateway_->service->worker().is_busy(); }
+
     void settle_host() {
         while (true) {
             if (std::exchange(is_turn_wanted_, false)) {

@@ -31,7 +31,7 @@ class ScriptNode {
     // has what was sent as soon as send() returns.
     Descriptor connect();
 
-    // Runs until the node has nothing to do. Its worker thread may still have.
+    // Runs until the node and its worker thread have nothing to do.
     void settle();
     // Asks `is_done` whenever the node has settled. Returns false after a minute of real time.
     [[nodiscard]] bool run_until(const std::function<bool()>& is_done);
