@@ -84,6 +84,9 @@ class Transport {
     virtual std::vector<PeerStatus> peers() const = 0;
 };
 
+// See TransportReceiver::on_claimed().
+enum class ClaimDuration : std::uint8_t { while_repeated, until_restart };
+
 // Gets what arrives, on the Raft thread.
 class TransportReceiver {
  public:
@@ -108,9 +111,9 @@ class TransportReceiver {
     // A member lost its data directory and wants to rejoin with a new one. Its messages are refused
     // until it may.
     virtual void on_disk_replaced(NodeId peer, std::uint64_t disk_id) = 0;
-    // The leader of another group knows this node with another data directory: this group was
-    // founded by mistake. Repeated while any member of that group tries to connect.
-    virtual void on_claimed(NodeId /*by*/) {}
+    // Another group knows this node with another data directory: this group was founded by mistake.
+    // The call is repeated while any member of that group tries to connect.
+    virtual void on_claimed(NodeId /*by*/, ClaimDuration /*duration*/) {}
     // A good moment to act: everything from one read of a socket has been delivered, or a queue
     // that was full has room again.
     virtual void on_delivered() = 0;

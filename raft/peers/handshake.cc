@@ -105,6 +105,7 @@ std::string encode_hello(const Hello& hello) {
     wire.set_supported_version(hello.supported_version);
     wire.set_founding_id(hello.founding_id);
     wire.set_expected_disk_id(hello.expected_disk_id);
+    wire.set_known_disk_id(hello.known_disk_id);
     wire.set_rejoins(hello.rejoins);
     wire.set_is_probe(hello.is_probe);
     wire.set_is_inherited(hello.is_inherited);
@@ -157,6 +158,7 @@ bool decode_hello(std::string_view body, Hello& hello) {
                   wire.would_be_listed()};
     hello.founding_id = wire.founding_id();
     hello.expected_disk_id = wire.expected_disk_id();
+    hello.known_disk_id = wire.known_disk_id();
     hello.supported_version = std::max(wire.supported_version(), 1U);
     return true;
 }
@@ -269,6 +271,15 @@ HelloReply reply_to_probe(const Hello& probe, const HandshakeExpectation& expect
 
 bool means_other_data(HandshakeReason reason) {
     return reason == HandshakeReason::other_disk || reason == HandshakeReason::other_founding;
+}
+
+bool may_be_former_member(const Hello& hello, HandshakeReason reason, std::uint64_t disk_id) {
+    // A restored cluster has another id than the one that its first node creates on a new disk.
+    const bool may_be_former = reason == HandshakeReason::other_founding ||
+                               (reason == HandshakeReason::wrong_cluster && hello.is_inherited);
+    const std::uint64_t known_id =
+        hello.expected_disk_id != 0 ? hello.expected_disk_id : hello.known_disk_id;
+    return may_be_former && known_id != 0 && known_id != disk_id;
 }
 
 std::string too_old_text(NodeId node, ClusterVersion supported, ClusterVersion needed) {

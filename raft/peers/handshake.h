@@ -42,6 +42,8 @@ struct Hello {
     bool is_probe = false;                 // the speaker has no data, and looks for its cluster
     DiskRecord disk = {};
     bool is_inherited = false;  // see Standing
+    // Like expected_disk_id, but every member sends it, so it may be outdated.
+    std::uint64_t known_disk_id = 0;
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 
@@ -122,6 +124,9 @@ HelloReply reply_to_probe(const Hello& probe, const HandshakeExpectation& expect
                           const ProbedNode& node);
 // Whether a node that is refused for this reason lacks the data of this cluster.
 bool means_other_data(HandshakeReason reason);
+// Whether a node that is refused for this reason belongs to a cluster which this node may have been
+// in, and which knows it with another data directory than `disk_id`.
+bool may_be_former_member(const Hello& hello, HandshakeReason reason, std::uint64_t disk_id);
 std::string too_old_text(NodeId node, ClusterVersion supported, ClusterVersion needed);
 // Why a Hello is refused, for the log of either side. Doesn't name this node's cluster id: whoever
 // asks may be anybody.

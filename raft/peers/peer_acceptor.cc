@@ -148,9 +148,9 @@ std::string PeerAcceptor::recorded_address(NodeId peer) const {
                : std::string();
 }
 
-std::uint64_t PeerAcceptor::expected_disk_id(NodeId peer) const {
+std::uint64_t PeerAcceptor::known_disk_id(NodeId peer) const {
     const auto member = std::ranges::find(members_, peer, &Member::id);
-    return standing_.leads && member != members_.end() ? member->disk_id : 0;
+    return member != members_.end() ? member->disk_id : 0;
 }
 
 std::string PeerAcceptor::address_of(const Member& member) const {
@@ -341,20 +341,20 @@ void PeerAcceptor::note_other_data(const Hello& hello, HandshakeReason reason) {
     if (means_other_data(reason)) {
         transport_.on_peer_with_other_data(hello.from);
     }
-    // A restored cluster has another id than the one that its first node creates on a new disk.
-    const bool is_second_cluster =
-        reason == HandshakeReason::other_founding ||
-        (reason == HandshakeReason::wrong_cluster && options_.is_founded_empty &&
-         hello.is_inherited && members_.size() == 1 && hello.to == options_.node_id);
-    if (!is_second_cluster) {
-        return;
-    }
-    // Only a leader knows the disk, but its cluster still exists while it has none.
-    if (hello.expected_disk_id != 0 && hello.expected_disk_id != options_.disk_id) {
-        claiming_founding_id_ = hello.founding_id;
-    }
-    if (claiming_founding_id_ == hello.founding_id) {
-        receiver_.on_claimed(hello.from);
+    // An empty node that names no other member creates a cluster without asking anybody, so the
+    // word of any former member is enough.
+    if (options_.is_founded_empty && members_.size() == 1 && hello.to == options_.node_id &&
+        may_be_former_member(hello, reason, options_.disk_id)) {
+        receiver_.on_claimed(hello.from, ClaimDuration::until_restart);
+    } else if (reason == HandshakeReason::other_founding) {
+        // One forgotten node must not stop a cluster of several members, or a restored one. So the
+        // first call must come from a leader, which shows that its cluster still works.
+        if (hello.expected_disk_id != 0 && hello.expected_disk_id != options_.disk_id) {
+            claiming_founding_id_ = hello.founding_id;
+        }
+        if (claiming_founding_id_ == hello.founding_id) {
+            receiver_.on_claimed(hello.from, ClaimDuration::while_repeated);
+        }
     }
 }
 

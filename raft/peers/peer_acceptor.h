@@ -47,7 +47,11 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     const Hello* hello_of(NodeId peer) const;
     // What the members' configuration says, or else the options; empty: nothing.
     std::string recorded_address(NodeId peer) const;
-    std::uint64_t expected_disk_id(NodeId peer) const;  // see Hello
+    // For these two, see Hello.
+    std::uint64_t known_disk_id(NodeId peer) const;
+    std::uint64_t expected_disk_id(NodeId peer) const {
+        return standing_.leads ? known_disk_id(peer) : 0;
+    }
     // Where to reach a member: one that is connected knows best.
     std::string address_of(const Member& member) const;
 

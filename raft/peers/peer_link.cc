@@ -320,7 +320,8 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .etcd_url = options_.etcd_url,
                       .rejoins = options_.rejoins,
                       .disk = transport_.receiver_->disk_record(),
-                      .is_inherited = transport_.is_inherited_});
+                      .is_inherited = transport_.is_inherited_,
+                      .known_disk_id = transport_.acceptor_->known_disk_id(peer_.id)});
     error_code error;  // if the write fails, the read below reports the error
     co_await write_peer(socket_, tls_.get(), bytes, error);
     HandshakeBuffer input(HandshakeKind::hello_reply);

@@ -505,6 +505,9 @@ std::string Lifecycle::goal() const {
             settings_.id,
             settings_.initial_members.size() == 1 && settings_.join.empty() ? " and --join" : "");
     }
+    if (phase_ != NodePhase::empty && !settings_.rejoins && !settings_.join.empty()) {
+        return fmt::format("It asks the node at {} for admission.", settings_.join);
+    }
     if (phase_ != NodePhase::empty) {
         return "It has found one, and waits until a majority of the voters admits it.";
     }

@@ -44,7 +44,7 @@ void Lineage::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     if (node_.core().may_leap()) {
         node_.set_leap_index(leap_index(node_.core().configuration().inherited_index, utc_ns));
     }
-    if (steady_ns - claimed_ns_ >= claim_lasts_ns) {
+    if (!is_claimed_until_restart_ && steady_ns - claimed_ns_ >= claim_lasts_ns) {
         claimed_by_ = 0;
     }
     if (!may_lead()) {
@@ -52,8 +52,9 @@ void Lineage::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     }
 }
 
-void Lineage::on_claimed(raft::NodeId by, std::int64_t steady_ns) {
+void Lineage::on_claimed(raft::NodeId by, raft::ClaimDuration duration, std::int64_t steady_ns) {
     claimed_by_ = by;
+    is_claimed_until_restart_ |= duration == raft::ClaimDuration::until_restart;
     claimed_ns_ = steady_ns;
 }
 
@@ -70,10 +71,10 @@ std::string Lineage::refusal() const {
     if (claimed_by_ != 0) {
         return fmt::format(
             "Node {} is in a cluster that knows this node with a different data directory. So this "
-            "node has started a second cluster, which it doesn't serve. To keep both clusters, "
-            "remove this member from the first. To return to the first cluster, set this data "
-            "aside, and start the node with --rejoin --wait-for-init and --join.",
-            claimed_by_);
+            "node has started a second cluster, which it doesn't serve. To return to the first "
+            "cluster, set this data aside, and start the node with --rejoin --wait-for-init and "
+            "--join. To keep the second one, stop the first or remove this member from it{}.",
+            claimed_by_, is_claimed_until_restart_ ? ", and then restart this node" : "");
     }
     const std::vector<raft::PeerStatus> peers = transport_.peers();
     const std::string text =

@@ -29,8 +29,8 @@ class Lineage {
     void turn(std::int64_t steady_ns);
     // Before the core's tick.
     void tick(std::int64_t steady_ns, std::int64_t utc_ns);
-    // See raft::TransportReceiver. This node then doesn't lead until the claims stop.
-    void on_claimed(raft::NodeId by, std::int64_t steady_ns);
+    // See raft::TransportReceiver. This node then doesn't lead for that duration.
+    void on_claimed(raft::NodeId by, raft::ClaimDuration duration, std::int64_t steady_ns);
     bool may_lead() const { return claimed_by_ == 0; }
     // Logs refusal() when it is new. Returns whether there is one. About once a second.
     bool report(std::string_view log_prefix = {});
@@ -53,6 +53,7 @@ class Lineage {
     const LineageOptions options_;
     raft::NodeId claimed_by_ = 0;
     std::int64_t claimed_ns_ = 0;
+    bool is_claimed_until_restart_ = false;
     std::string reported_;
     std::uint64_t reported_losses_ = 0;
 };

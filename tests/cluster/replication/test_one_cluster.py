@@ -103,6 +103,43 @@ def test_the_first_node_of_a_restored_cluster_creates_no_second_one(make_cluster
     check_data(first)
 
 
+def test_the_emptied_first_node_of_a_grown_cluster_stops_at_the_call_of_one_survivor(make_cluster):
+    cluster = make_cluster(1)
+    first, survivor, last = cluster.nodes[0], cluster.join(2), cluster.join(3)
+    wait_for_voters(cluster.nodes)
+    assert first.client().put("lock", "first holder", ttl="1h", create=True).status == 201
+    cluster.wait_on_all_disks()
+    wipe(first)
+    for node in (survivor, last):
+        node.kill()
+    first.start()
+    cluster.wait_ready([first])  # it can't know better yet
+    survivor.start()
+    wait_for_refusal(first, "started a second cluster")
+    # Silence doesn't show that the first cluster is gone.
+    survivor.kill()
+    until = time.monotonic() + 6
+    while time.monotonic() < until:
+        assert first.client().put("lock", "second holder", ttl="1h", create=True).status == 503
+        time.sleep(0.2)
+    first.terminate()
+    first.start()
+    cluster.wait_ready([first])  # the message names this way to keep the second cluster
+    for node in (survivor, last):
+        node.start()
+    wait_for_refusal(first, "started a second cluster")
+    cluster.wait_ready([survivor, last])
+    assert last.client().get("lock").json["value"] == "first holder"
+
+
+def test_join_says_what_failed_and_claims_no_cluster(make_cluster):
+    node = make_cluster(1, start=False).nodes[0]
+    address = f"127.0.0.1:{harness.free_port()}"
+    node.start("--raft", node.raft_address, "--join", address, told_the_cluster=False)
+    node.wait_for_log(f"can't join the cluster at {address}")
+    assert "refused" in node.log_tail() and "found" not in node.log_tail(), node.log_tail()
+
+
 def test_a_lone_node_serves_although_a_cluster_has_a_dead_member_at_its_address(make_cluster):
     old = start(make_cluster(3, start=False))
     stop(old.nodes)
