@@ -18,6 +18,15 @@ struct PersistBatch {
     std::optional<HardState> hard_state;
     std::vector<Entry> entries;
     Index checkpoint = 0;  // see Ready
+
+    // About what the entries take in the log.
+    std::uint64_t entry_bytes() const {
+        std::uint64_t bytes = 0;
+        for (const Entry& entry : entries) {
+            bytes += sizeof(Entry) + entry.payload.size();
+        }
+        return bytes;
+    }
 };
 
 // All that the log must have of one group.
@@ -36,6 +45,18 @@ struct OldEntries {
     // The same for the segments that Storage::purge_log() is waiting to delete.
     std::map<GroupId, Index> blocking_purge;
     std::uint64_t finished_purge = 0;  // the latest purge's number, once it has finished; else 0
+};
+
+// The log's disk at one moment.
+struct LogSpace {
+    std::uint64_t free_bytes = UINT64_MAX;  // of the file system; the maximum if it doesn't say
+    std::uint64_t file_bytes = 0;           // of the log, with its reserves
+};
+
+// What the log does at the limit for its files.
+enum class LogLimit : std::uint8_t {
+    soft,  // it keeps no reserve beyond the limit, but makes one if an append needs it
+    hard,  // it adds no file, and is full instead
 };
 
 // As `first_needed`: the group is gone for good, with its term and vote.
@@ -67,16 +88,23 @@ class Storage {
     // Continues the log in a new file, and deletes all present files once their entries are
     // released. Each check_log() does a step. `number` counts the calls, from 1.
     virtual void purge_log(std::uint64_t /*number*/) {}
-    // As it was at the last check_log(), or when the disk was last found full.
+    // As it was at the last check_log() or measurement, or when the disk was last found full.
     virtual OldEntries old_entries() const { return {}; }
+
+    // Begins a measurement, which waits for no other work than the append in progress.
+    // take_space() returns the result once.
+    virtual void measure_space() {}
+    virtual std::optional<LogSpace> take_space() { return std::nullopt; }
+    // How much of its files the log uses, with the submitted entries that it has yet to write.
+    virtual std::uint64_t used_bytes() const { return 0; }
 
     // On a short disk, the log keeps few segments in reserve, from the next check_log() on.
     virtual void set_disk_short(bool /*is_short*/) {}
     // Otherwise it keeps released segments of up to this size for reuse, if that is more than its
     // options say. It also counts from the next check_log() on.
     virtual void set_reusable_bytes(std::uint64_t /*bytes*/) {}
-    // The log adds no file that would take its files beyond this size. It is full instead.
-    virtual void set_log_bytes_max(std::uint64_t /*bytes*/) {}
+    // Limits the size of the log's files.
+    virtual void set_log_bytes_max(std::uint64_t /*bytes*/, LogLimit /*limit*/) {}
     // Little space is left: reject writes that store anything, so that deletes can still be logged.
     virtual bool is_full() const { return false; }
     // Moving average of the time for a write with its sync; 0: unknown.

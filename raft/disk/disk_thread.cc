@@ -42,6 +42,7 @@ void DiskThread::end_process(const std::string& message) {
 }
 
 void DiskThread::submit(PersistBatch batch) {
+    unwritten_bytes_ += batch.entry_bytes();
     push(std::move(batch));
 }
 
@@ -67,6 +68,24 @@ void DiskThread::rewrite_log(std::vector<GroupLog> content) {
 OldEntries DiskThread::old_entries() const {
     const std::lock_guard lock(mutex_);
     return old_entries_;
+}
+
+void DiskThread::set_log_bytes_max(std::uint64_t bytes, LogLimit limit) {
+    log_bytes_max_ = bytes;
+    log_limit_ = limit;
+}
+
+void DiskThread::measure_space() {
+    {
+        const std::lock_guard lock(mutex_);
+        is_measurement_wanted_ = true;
+    }
+    wake_.notify_one();
+}
+
+std::optional<LogSpace> DiskThread::take_space() {
+    const std::lock_guard lock(mutex_);
+    return std::exchange(space_, std::nullopt);
 }
 
 // The queue is bounded by how much the core lets wait for the disk.
@@ -106,6 +125,7 @@ void DiskThread::run() {
     while (!failed_ && (!taken_.empty() || take_queue())) {
         do_some();
         continue_release(1);
+        measure_if_wanted();
     }
     continue_release(SIZE_MAX);
 }
@@ -117,7 +137,9 @@ bool DiskThread::take_queue() {
     while (!failed_) {
         {
             std::unique_lock lock(mutex_);
-            const auto ready = [this] { return stopping_ || !queue_.empty(); };
+            const auto ready = [this] {
+                return stopping_ || !queue_.empty() || is_measurement_wanted_;
+            };
             if (!reserve_wanted) {
                 if (is_full()) {
                     wake_.wait_for(lock, disk_full_retry, ready);
@@ -133,6 +155,7 @@ bool DiskThread::take_queue() {
                 return false;
             }
         }
+        measure_if_wanted();
         if (unfinished_release_) {
             continue_release(1);
         } else {
@@ -148,7 +171,7 @@ bool DiskThread::fill_reserve(std::uint64_t bytes) {
     if (is_full() && now < reserve_retry_at_) {
         return false;
     }
-    wal_->set_file_bytes_max(log_bytes_max_);
+    pass_limit();
     const IoResult<bool> made = wal_->prepare_reserve(bytes);
     if (wal_->failed()) {
         fail("can't create a segment of the Raft log: " + made.error().message());
@@ -194,14 +217,12 @@ void DiskThread::do_some() {
             part.hard_state = batch->hard_state;
             part.entries = batch->entries;
             part.checkpoint = batch->checkpoint;
+            bytes += batch->entry_bytes();
         } else if (const auto* reset = std::get_if<ResetLog>(&job)) {
             part.group = reset->group;
             part.log_start = reset->log_start;
         } else {
             break;
-        }
-        for (const Entry& entry : part.entries) {
-            bytes += sizeof(Entry) + entry.payload.size();
         }
         if (!parts_.empty() && bytes > append_bytes_max) {
             break;
@@ -235,7 +256,25 @@ void DiskThread::check() {
     note_old_entries();
 }
 
+void DiskThread::measure_if_wanted() {
+    if (!is_measurement_wanted_.load(std::memory_order_relaxed)) {
+        return;
+    }
+    is_measurement_wanted_ = false;
+    if (segments_.value() != noted_segments_) {
+        note_old_entries();
+    }
+    const LogSpace space = wal_->measure_space();
+    const std::lock_guard lock(mutex_);
+    space_ = space;
+}
+
+void DiskThread::pass_limit() {
+    wal_->set_file_bytes_max(log_bytes_max_, log_limit_);
+}
+
 void DiskThread::note_old_entries() {
+    noted_segments_ = segments_.value();
     OldEntries old = wal_->old_entries();
     const std::lock_guard lock(mutex_);
     std::swap(old_entries_, old);
@@ -244,7 +283,7 @@ void DiskThread::note_old_entries() {
 // Appends parts_. Returns whether they are durable.
 bool DiskThread::append() {
     while (true) {
-        wal_->set_file_bytes_max(log_bytes_max_);  // no check runs while an append waits
+        pass_limit();  // no check runs while an append waits
         const auto start = steady_clock::now();
         const IoResult<void> appended = wal_->append(parts_);
         if (appended) {
@@ -272,6 +311,7 @@ bool DiskThread::append() {
             note_disk_full(true);
             note_old_entries();  // the node must learn which snapshots would free space
         }
+        measure_if_wanted();
         if (!wait_for_disk() || std::ranges::any_of(taken_, is_rewrite) || !release_early()) {
             return false;
         }
@@ -371,6 +411,7 @@ void DiskThread::report(std::size_t count) {
         if (const auto* batch = std::get_if<PersistBatch>(&taken_.front())) {
             newest[batch->group] = batch->sequence;
             batches_.add();
+            unwritten_bytes_ -= batch->entry_bytes();
         }
         taken_.pop_front();
     }
@@ -393,6 +434,7 @@ void DiskThread::note_log() {
     segments_.set(log.segments);
     file_bytes_.set(log.file_bytes);
     written_bytes_.set(log.written_bytes);
+    used_bytes_.set(log.used_bytes);
 }
 
 void DiskThread::note_disk_full(bool full) {

@@ -65,7 +65,10 @@ class DiskThread final : public Storage {
     bool is_checking_log() const override { return is_check_queued_ || is_checking_; }
     void set_disk_short(bool is_short) override { is_disk_short_ = is_short; }
     void set_reusable_bytes(std::uint64_t bytes) override { reusable_bytes_ = bytes; }
-    void set_log_bytes_max(std::uint64_t bytes) override { log_bytes_max_ = bytes; }
+    void set_log_bytes_max(std::uint64_t bytes, LogLimit limit) override;
+    void measure_space() override;
+    std::optional<LogSpace> take_space() override;
+    std::uint64_t used_bytes() const override { return used_bytes_.value() + unwritten_bytes_; }
     void purge_log(std::uint64_t number) override { purge_number_ = number; }
     LogState log_state() const override { return log_state_.load(); }
     void rewrite_log(std::vector<GroupLog> content) override;
@@ -103,6 +106,8 @@ class DiskThread final : public Storage {
     bool fill_reserve(std::uint64_t bytes);
     void do_some();
     void check();
+    void measure_if_wanted();
+    void pass_limit();
     void note_old_entries();
     bool append();
     void rewrite();
@@ -121,15 +126,17 @@ class DiskThread final : public Storage {
 
     mutable std::mutex mutex_;
     std::condition_variable wake_;
-    std::deque<Job> queue_;   // guarded by mutex_
-    bool stopping_ = false;   // guarded by mutex_
-    OldEntries old_entries_;  // guarded by mutex_
+    std::deque<Job> queue_;          // guarded by mutex_
+    bool stopping_ = false;          // guarded by mutex_
+    OldEntries old_entries_;         // guarded by mutex_
+    std::optional<LogSpace> space_;  // guarded by mutex_
 
     // Used by the disk thread only.
     bool failed_ = false;
     std::string rewrite_error_;                               // the last one that was logged
     std::chrono::steady_clock::time_point reserve_retry_at_;  // when the disk is full
     std::uint64_t reserve_due_bytes_ = 0;
+    std::uint64_t noted_segments_ = 0;  // at the last note_old_entries()
     std::deque<Job> taken_;
     std::optional<Release> unfinished_release_;
     std::vector<WalAppend> parts_;
@@ -138,6 +145,9 @@ class DiskThread final : public Storage {
     std::atomic<bool> is_disk_short_{false};
     std::atomic<std::uint64_t> reusable_bytes_{0};
     std::atomic<std::uint64_t> log_bytes_max_{UINT64_MAX};
+    std::atomic<LogLimit> log_limit_{LogLimit::soft};
+    std::atomic<std::uint64_t> unwritten_bytes_{0};
+    std::atomic<bool> is_measurement_wanted_{false};  // set under mutex_
     std::atomic<bool> is_checking_{false};
     std::atomic<bool> is_check_queued_{false};
     std::atomic<std::uint64_t> purge_number_{0};
@@ -148,6 +158,7 @@ class DiskThread final : public Storage {
     Counter segments_;
     Counter file_bytes_;
     Counter written_bytes_;
+    Counter used_bytes_;
 
     std::thread thread_;
 };

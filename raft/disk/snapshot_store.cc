@@ -150,6 +150,7 @@ void SnapshotStore::keep_newest(std::size_t count) {
            remove_or_warn(damaged_.front().id)) {
         damaged_.erase(damaged_.begin());
     }
+    note_sizes();
 }
 
 bool SnapshotStore::purge_older() {
@@ -196,13 +197,14 @@ std::unique_ptr<SnapshotReader> SnapshotStore::open_latest(SnapshotFailure& fail
     return reader;
 }
 
-std::uint64_t SnapshotStore::other_bytes() const {
+void SnapshotStore::note_sizes() {
     std::uint64_t bytes =
         receiver_.received_bytes() + (writer_.is_writing() ? writer_.content().bytes : 0);
     for (std::size_t i = 0; i + 1 < valid_.size(); ++i) {
         bytes += valid_[i].content.bytes;
     }
-    return bytes;
+    other_bytes_ = bytes;
+    latest_bytes_ = valid_.empty() ? 0 : valid_.back().content.bytes;
 }
 
 std::string SnapshotStore::check_latest(std::uint64_t bytes_max) {
@@ -240,6 +242,7 @@ void SnapshotStore::mark_damaged(const SnapshotId& id, const std::string& detail
     if (std::erase_if(valid_, [&](const SnapshotFile& file) { return id_of(file) == id; }) > 0) {
         damaged_.insert(std::ranges::upper_bound(damaged_, id, {}, &DamagedSnapshot::id),
                         {.id = id, .detail = detail});
+        note_sizes();
     }
 }
 
@@ -266,6 +269,7 @@ void SnapshotWriter::abandon() {
         return;
     }
     const std::string path = store_.path_of(std::exchange(temporary_name_, {}));
+    store_.note_sizes();
     if (const IoResult<void> removed = store_.files_.remove(path);
         !removed && !is_missing(removed.error())) {
         spdlog::warn("can't delete the unfinished snapshot {}: {}; the next start deletes it", path,
@@ -328,6 +332,7 @@ IoResult<void> SnapshotWriter::write_content(std::string_view bytes) {
         RAFT_RETURN_IF_FAILED(write_chunk(chunk));
         buffer_.clear();
     }
+    store_.note_sizes();
     return {};
 }
 

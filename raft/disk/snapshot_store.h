@@ -13,6 +13,7 @@
 // is being written. All others come from the operating system.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -136,8 +137,10 @@ class SnapshotStore {
 
     // The newest valid one, or null. Valid until anything is written, committed or marked.
     const SnapshotFile* latest() const { return valid_.empty() ? nullptr : &valid_.back(); }
-    // The size of the content of its predecessor and of the unfinished ones.
-    std::uint64_t other_bytes() const;
+    // Any thread may call these two. They return the size of the content of latest(), and that of
+    // its predecessor and the unfinished ones.
+    std::uint64_t latest_bytes() const { return latest_bytes_; }
+    std::uint64_t other_bytes() const { return other_bytes_; }
     // A reader of latest(). Null, and `failure` filled, when there is none or it can't be read.
     std::unique_ptr<SnapshotReader> open_latest(SnapshotFailure& failure) const;
 
@@ -178,6 +181,7 @@ class SnapshotStore {
     IoResult<void> publish(std::string& temporary_name, SnapshotFile file);
     void keep_newest(std::size_t count);
     bool remove_or_warn(const SnapshotId& id);
+    void note_sizes();
 
     FileSystem& files_;
     const std::string path_;
@@ -187,6 +191,8 @@ class SnapshotStore {
     std::vector<SnapshotFile> valid_;       // oldest first
     std::vector<DamagedSnapshot> damaged_;  // oldest first
     std::vector<std::string> left_over_;    // temporary files that open() had no room to delete
+    std::atomic<std::uint64_t> latest_bytes_{0};
+    std::atomic<std::uint64_t> other_bytes_{0};
     SnapshotWriter writer_{*this};
     SnapshotReceiver receiver_{*this};
 };

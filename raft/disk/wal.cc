@@ -53,18 +53,27 @@ class WalImpl final : public Wal {
 
     void set_disk_short(bool is_short) override { is_disk_short_ = is_short; }
     void set_reusable_bytes(std::uint64_t bytes) override { reusable_bytes_ = bytes; }
-    void set_file_bytes_max(std::uint64_t bytes) override { file_bytes_max_ = bytes; }
+    void set_file_bytes_max(std::uint64_t bytes, LogLimit limit) override {
+        file_bytes_max_ = bytes;
+        limit_ = limit;
+    }
     bool failed() const override { return failed_; }
     const std::string& damage() const override { return damage_; }
 
     WalFigures figures() const override {
-        std::uint64_t file_bytes = log_.reserves.size() * segment_bytes_;
+        std::uint64_t bytes = 0;
         for (const WalSegmentContent& segment : log_.segments) {
-            file_bytes += segment.segment_bytes;
+            bytes += segment.segment_bytes;
         }
         return {.segments = log_.segments.size(),
-                .file_bytes = file_bytes,
-                .written_bytes = written_bytes_};
+                .file_bytes = bytes + log_.reserves.size() * segment_bytes_,
+                .written_bytes = written_bytes_,
+                .used_bytes = bytes - log_.free_bytes()};
+    }
+
+    LogSpace measure_space() override {
+        return {.free_bytes = files_.free_bytes(directory_).value_or(UINT64_MAX),
+                .file_bytes = figures().file_bytes + (filling_ ? filled_bytes_ : 0)};
     }
 
     OldEntries old_entries() const override {
@@ -110,7 +119,9 @@ class WalImpl final : public Wal {
         if (failed_) {
             return {boost::system::in_place_error, errc::make_error_code(errc::io_error)};
         }
-        return damage_.empty() ? judged(provide_reserve(bytes_max)) : true;
+        const bool is_unwanted = limit_ == LogLimit::soft && log_.reserves.empty() && !filling_ &&
+                                 !owes_recycling_ && is_at_limit();
+        return damage_.empty() && !is_unwanted ? judged(provide_reserve(bytes_max)) : true;
     }
 
     IoResult<void> purge(std::uint64_t number, std::uint64_t bytes_max) override {
@@ -204,22 +215,9 @@ class WalImpl final : public Wal {
 
     // ---- room in a segment
 
-    std::uint64_t head_bytes() const { return log_.hard_states.size() * wal_record_header_bytes; }
-
-    // For records, in the current segment; room for end_of_segment always stays.
-    std::uint64_t free_bytes() const {
-        if (log_.segments.empty() || log_.ended) {
-            return 0;
-        }
-        const std::uint64_t taken =
-            log_.position + wal_record_header_bytes + (log_.has_append ? 0 : head_bytes());
-        const std::uint64_t all = log_.segments.back().segment_bytes;
-        return taken < all ? all - taken : 0;
-    }
-
     // What a segment needs beside its records.
     std::uint64_t overhead_bytes() const {
-        return wal_segment_header_bytes + wal_record_header_bytes + head_bytes();
+        return wal_segment_header_bytes + wal_record_header_bytes + log_.head_bytes();
     }
 
     std::uint64_t empty_segment_bytes() const {
@@ -231,7 +229,7 @@ class WalImpl final : public Wal {
 
     IoResult<void> write_batch(std::span<const WalPendingRecord> rest) {
         while (!rest.empty()) {
-            const std::size_t count = fitting_records(rest, free_bytes());
+            const std::size_t count = fitting_records(rest, log_.free_bytes());
             // Not split if the next segment can take all of it.
             const bool rolls =
                 count == 0 || (count < rest.size() &&
@@ -399,7 +397,7 @@ class WalImpl final : public Wal {
             }
             RAFT_RETURN_IF_FAILED(roll());
         }
-        if (!log_.has_append && !log_.hard_states.empty() && free_bytes() > 0) {
+        if (!log_.has_append && !log_.hard_states.empty() && log_.free_bytes() > 0) {
             RAFT_RETURN_IF_FAILED(write({}));
         }
         RAFT_RETURN_IF_FAILED(recycle(1));
@@ -408,8 +406,13 @@ class WalImpl final : public Wal {
 
     // ---- reserves
 
+    bool is_at_limit() const { return figures().file_bytes + segment_bytes_ > file_bytes_max_; }
+
     // On a short disk, snapshots need the space more.
     std::size_t reserves_max() const {
+        if (limit_ == LogLimit::soft && figures().file_bytes > file_bytes_max_) {
+            return 0;
+        }
         if (log_.segments.size() + 2 > file_bytes_max_ / segment_bytes_) {
             return 1;
         }
@@ -474,8 +477,7 @@ class WalImpl final : public Wal {
                                              : is_disk_short_ ? segment_bytes_ / 64
                                                               : 0;
             const bool fits = !room || *room >= segment_bytes_ + left_bytes;
-            const bool is_allowed =
-                unpublished_ || figures().file_bytes + segment_bytes_ <= file_bytes_max_;
+            const bool is_allowed = unpublished_ || limit_ == LogLimit::soft || !is_at_limit();
             if (!fits || !is_allowed || !filling_name_.empty()) {
                 return {boost::system::in_place_error,
                         errc::make_error_code(errc::no_space_on_device)};
@@ -548,6 +550,7 @@ class WalImpl final : public Wal {
     bool is_disk_short_ = false;
     std::uint64_t reusable_bytes_ = 0;
     std::uint64_t file_bytes_max_ = no_limit;
+    LogLimit limit_ = LogLimit::soft;
 
     Random salts_;
     WalState log_;

@@ -75,6 +75,7 @@ struct WalFigures {
     std::uint64_t segments = 0;       // without reserves
     std::uint64_t file_bytes = 0;     // with reserves
     std::uint64_t written_bytes = 0;  // records written since the log was opened
+    std::uint64_t used_bytes = 0;     // of the segments, up to the end of the last append
 };
 
 struct WalGroupState {
@@ -124,7 +125,8 @@ class Wal {
 
     // Prepares the next segment if there is none in reserve: writes about `bytes_max` of zeros and
     // syncs once. Returns whether a segment is ready; append() does the rest if it must. Writes
-    // nothing if the disk has too little space for it, which leaves that space to snapshots.
+    // nothing if the disk has too little space for it, which leaves that space to snapshots. At a
+    // soft limit, it does nothing and returns true.
     virtual IoResult<bool> prepare_reserve(std::uint64_t bytes_max) = 0;
 
     // See Storage::set_disk_short(). The next check() deletes the reserves beyond two.
@@ -132,7 +134,7 @@ class Wal {
     // See Storage::set_reusable_bytes(). Each check() deletes a few of the reserves beyond that.
     virtual void set_reusable_bytes(std::uint64_t bytes) = 0;
     // See Storage::set_log_bytes_max(). It doesn't apply to rewrite().
-    virtual void set_file_bytes_max(std::uint64_t bytes) = 0;
+    virtual void set_file_bytes_max(std::uint64_t bytes, LogLimit limit) = 0;
 
     // Does a step of Storage::purge_log(), which writes about `bytes_max`. A new `number` begins a
     // purge; 0: none. old_entries() shows the progress. A purge ends when the log is closed.
@@ -151,6 +153,8 @@ class Wal {
     virtual bool failed() const = 0;
     virtual WalFigures figures() const = 0;
     virtual OldEntries old_entries() const = 0;
+    // Asks the file system, which may block.
+    virtual LogSpace measure_space() = 0;
 };
 
 }  // namespace cairn::raft

@@ -202,6 +202,16 @@ bool WalSegmentContent::is_wanted(const std::map<GroupId, Index>& released) cons
     });
 }
 
+std::uint64_t WalState::free_bytes() const {
+    if (segments.empty() || ended) {
+        return 0;
+    }
+    const std::uint64_t taken =
+        position + wal_record_header_bytes + (has_append ? 0 : head_bytes());
+    const std::uint64_t all = segments.back().segment_bytes;
+    return taken < all ? all - taken : 0;
+}
+
 void WalState::note(const WalRecordHeader& record) {
     switch (record.type) {
         case WalRecordType::hard_state:

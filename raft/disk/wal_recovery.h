@@ -45,6 +45,10 @@ struct WalState {
     std::map<GroupId, HardState> hard_states;
     std::map<GroupId, Index> next_index;  // after the newest entry
 
+    // The size of the hard states with which a segment begins.
+    std::uint64_t head_bytes() const { return hard_states.size() * wal_record_header_bytes; }
+    // For records, in the last segment; room for end_of_segment always stays.
+    std::uint64_t free_bytes() const;
     // A record was added to the last segment.
     void note(const WalRecordHeader& record);
     // No segment is needed for this group any more, and later ones don't get its term and vote.

@@ -437,9 +437,9 @@ void NodeHost::on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) {
     node_.request_turn();
 }
 
-void NodeHost::on_claimed(raft::NodeId by) {
+void NodeHost::on_claimed(raft::NodeId by, raft::ClaimDuration duration) {
     stores_.wake_all();
-    stores_.for_each([by](Replica& replica) { replica.on_claimed(by); });
+    stores_.for_each([=](Replica& replica) { replica.on_claimed(by, duration); });
 }
 
 }  // namespace cairn::server

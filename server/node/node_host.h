@@ -81,7 +81,7 @@ class NodeHost final : public raft::TransportReceiver {
         return members_.records.continues(committed);
     }
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override;
-    void on_claimed(raft::NodeId by) override;
+    void on_claimed(raft::NodeId by, raft::ClaimDuration duration) override;
     void on_delivered() override { node_.request_turn(); }
 
  private:

@@ -63,9 +63,13 @@ struct DiskPlan {
     // The node keeps one snapshot of each store, a short log, and few segments in reserve.
     bool is_short = false;
     std::uint64_t past_bytes_max = UINT64_MAX;  // for the fsm::StateSizes::past_bytes() of a store
-    std::uint64_t versions_bytes_max = UINT64_MAX;    // of a store, if a quorum has no more space
-    std::uint64_t log_growth_bytes_max = UINT64_MAX;  // while a store writes a snapshot
+    std::uint64_t versions_bytes_max = UINT64_MAX;  // of a store, if a quorum has no more space
     std::uint64_t log_bytes_max = UINT64_MAX;  // of its files; the next snapshots need the rest
+    // Writes that store anything wait for a snapshot rather than take raft::Storage::used_bytes()
+    // beyond this. One more segment fits into log_bytes_max, for renewals and deletes.
+    std::uint64_t log_used_bytes_max = UINT64_MAX;
+    std::uint64_t segment_bytes = 0;        // of the log
+    std::uint64_t free_bytes = UINT64_MAX;  // as measured
 };
 
 struct NodeState {
@@ -87,6 +91,7 @@ struct NodeState {
     // The limit for the data of all stores together. None while there is only one store, whose own
     // limit is exact.
     std::uint64_t data_bytes_max = fsm::Limits::none;
+    std::uint64_t store_count = 1;        // with `default`
     std::uint64_t largest_log_bytes = 0;  // of any store, at the last tick
     NodePermits permits;
     // Only jobs on the snapshot thread use it. Null in tests without files.
@@ -96,9 +101,6 @@ struct NodeState {
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
     bool has_blocked_write = false;  // see DiskUse
-    // What all stores have changed beyond the disk's plan, while the next measurement is late.
-    // Unless it is 0, heavy writers wait.
-    std::uint64_t unplanned_bytes = 0;
     // The detail of this node's problem with its disk, if another node is ready; otherwise empty.
     std::string disk_fault;
     DiskPlan disk_plan;

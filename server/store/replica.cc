@@ -217,7 +217,7 @@ void Replica::turn() {
     clock_keeper_.turn(may_propose(), history_keeper_.awaits_clock(), steady_ns_);
     history_keeper_.set_share(host_.used.backlog_bytes - reported_.backlog_bytes);
     state_.limit_memory(host_.state_bytes_max(reported_));
-    admission_.start_turn(steady_ns_, host_, reported_, snapshots_.log_growth_bytes());
+    admission_.start_turn(steady_ns_, host_, reported_, storage_.used_bytes());
     writes_.start_turn(steady_ns_, host_.lacks_disk_room);
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
@@ -298,7 +298,8 @@ void Replica::show_state() {
                                  quota_bytes < host_.data_bytes_max &&
                                  quota_bytes <= reported_.data_bytes + host_.free_data_bytes();
     view_.nearer_quota_bytes.store(is_quota_nearer ? quota_bytes : 0, std::memory_order_relaxed);
-    view_.cluster_free_bytes.store(host_.free_data_bytes(), std::memory_order_relaxed);
+    view_.cluster_free_bytes.store(std::max(host_.free_data_bytes(), admission_.reserve_bytes()),
+                                   std::memory_order_relaxed);
     view_.version.store(summary().version(), std::memory_order_relaxed);
     has_caught_up_ = has_caught_up();
     view_.loaded.store(loaded_values(), std::memory_order_relaxed);

@@ -130,7 +130,9 @@ class Replica final : public raft::NodeHandler {
     void on_receiving(raft::NodeId peer, bool entries, std::int64_t steady_ns);
     void on_peer_connected(raft::NodeId peer);
     void on_peer_disconnected(raft::NodeId peer);
-    void on_claimed(raft::NodeId by) { lineage_.on_claimed(by, clock_.steady_ns()); }
+    void on_claimed(raft::NodeId by, raft::ClaimDuration duration) {
+        lineage_.on_claimed(by, duration, clock_.steady_ns());
+    }
 
     // See VersionKeeper::follow().
     void follow_version(fsm::Version cluster_version);

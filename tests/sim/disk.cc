@@ -109,6 +109,7 @@ void SimStorage::submit(raft::PersistBatch batch) {
             on_persisted_(group, sequence);
         });
     }
+    unwritten_bytes_ += batch.entry_bytes();
     jobs_.emplace_back(std::move(batch));
     pump();
 }
@@ -126,6 +127,17 @@ void SimStorage::reset_log(raft::GroupId group, raft::Index log_start) {
 void SimStorage::check_log() {
     check_wanted_ = true;
     pump();
+}
+
+// The real disk thread also tries its reserve again after each check.
+void SimStorage::set_log_bytes_max(std::uint64_t bytes, raft::LogLimit limit) {
+    wal_->set_file_bytes_max(bytes, limit);
+    reserve_wanted_ = reserve_wanted_ || limit == raft::LogLimit::hard;
+}
+
+void SimStorage::measure_space() {
+    space_ = wal_->measure_space();
+    old_entries_ = wal_->old_entries();
 }
 
 void SimStorage::rewrite_log(std::vector<raft::GroupLog> logs) {
@@ -274,6 +286,7 @@ void SimStorage::report(std::size_t count) {
     for (std::size_t i = 0; i < count; ++i) {
         if (const auto* batch = std::get_if<raft::PersistBatch>(&jobs_.front())) {
             newest[batch->group] = batch->sequence;
+            unwritten_bytes_ -= batch->entry_bytes();
         }
         jobs_.pop_front();
     }

@@ -75,7 +75,12 @@ class SimStorage final : public raft::Storage {
     void check_log() override;
     void set_disk_short(bool is_short) override { wal_->set_disk_short(is_short); }
     void set_reusable_bytes(std::uint64_t bytes) override { wal_->set_reusable_bytes(bytes); }
-    void set_log_bytes_max(std::uint64_t bytes) override { wal_->set_file_bytes_max(bytes); }
+    void set_log_bytes_max(std::uint64_t bytes, raft::LogLimit limit) override;
+    void measure_space() override;
+    std::optional<raft::LogSpace> take_space() override { return std::exchange(space_, {}); }
+    std::uint64_t used_bytes() const override {
+        return wal_->figures().used_bytes + unwritten_bytes_;
+    }
     void purge_log(std::uint64_t number) override { purge_number_ = number; }
     raft::LogState log_state() const override { return log_state_; }
     void rewrite_log(std::vector<raft::GroupLog> logs) override;
@@ -139,6 +144,8 @@ class SimStorage final : public raft::Storage {
     std::uint64_t purge_number_ = 0;
     raft::LogState log_state_ = raft::LogState::intact;
     raft::OldEntries old_entries_;
+    std::optional<raft::LogSpace> space_;
+    std::uint64_t unwritten_bytes_ = 0;
     bool reserve_wanted_ = true;
     bool reports_too_early_ = false;
     std::int64_t stall_ns_ = 0;

@@ -112,6 +112,7 @@ void CatalogFollower::open_missing() {
 void CatalogFollower::configure() {
     node_.state.data_bytes_max =
         catalog_->stores().empty() ? fsm::Limits::none : limits_.data_bytes_max;
+    node_.state.store_count = catalog_->stores().size() + 1;
     for (const auto& [id, entry] : catalog_->stores()) {
         if (Replica* const replica = node_.stores.replica_of(id)) {
             replica->set_name(entry.name);

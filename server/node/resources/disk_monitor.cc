@@ -19,10 +19,6 @@ DiskMonitor::DiskMonitor(const NodeContext& node, std::int64_t now_ns)
       checks_(options_.snapshot_stall_ns),
       next_check_ns_(now_ns + options_.check_interval_ns),
       damage_count_(options_.was_damaged_at_start ? 1 : 0) {
-    if (const auto* const directory = options_.directory) {
-        free_bytes_ =
-            directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
-    }
     node.stores.for_each(
         [this](const Replica& replica) { damage_count_ += replica.is_damaged() ? 1 : 0; });
 }
@@ -36,16 +32,15 @@ void DiskMonitor::tick(std::int64_t now_ns) {
     }
     rewrites_ = is_damaged ? rewrites_ : 0;
     warn_of_loss();
-    // Fast writers could fill a small disk within one interval.
-    const std::uint64_t changed_bytes = node_.state.used.changed_bytes;
-    const std::uint64_t planned_bytes =
-        checked_change_bytes_ + std::max<std::uint64_t>(free_bytes_ / 8, 8U << 20);
-    const bool has_grown = changed_bytes > planned_bytes;
-    // The checks share the snapshots' thread, which has a low priority. If writers outran them,
-    // the log would take the space for the next snapshot.
-    node_.state.unplanned_bytes = has_grown && is_busy() ? changed_bytes - planned_bytes : 0;
-    if (options_.directory != nullptr && (now_ns >= next_check_ns_ || has_grown) && !is_busy()) {
-        checked_change_bytes_ = changed_bytes;
+    if (options_.directory == nullptr) {
+        return;
+    }
+    const bool was_short = node_.state.disk_plan.is_short;
+    space_.tick(now_ns);
+    if (node_.state.disk_plan.is_short && !was_short) {
+        next_check_ns_ = now_ns;  // the check deletes older snapshots
+    }
+    if (now_ns >= next_check_ns_ && !is_checking_) {
         next_check_ns_ = now_ns + options_.check_interval_ns;
         begin_check();
     }
@@ -130,7 +125,8 @@ void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     } else if (change == StallDetector::Change::ended) {
         spdlog::warn("the disk responds again after {} ms", log_writes_.stalled_ns() / ns_per_ms);
     }
-    if (checks_.observe(is_busy() ? check_count_ + 1 : 0, now_ns) == StallDetector::Change::began) {
+    if (checks_.observe(is_checking_ ? check_count_ + 1 : 0, now_ns) ==
+        StallDetector::Change::began) {
         spdlog::error("the disk of the snapshots has not responded for {} ms",
                       checks_.stalled_ns() / ns_per_ms);
     }
@@ -159,8 +155,6 @@ void DiskMonitor::begin_check() {
     const auto check = [findings, directory = options_.directory, all = std::move(all),
                         makes_room = node_.state.disk_plan.is_short] {
         findings->directory = directory->check_and_repair();
-        findings->free_bytes =
-            directory->files().free_bytes(directory->wal_directory()).value_or(UINT64_MAX);
         for (const auto& [store, checked] : all) {
             const auto& [snapshots, bytes] = checked;
             std::string damage = snapshots->check_latest(bytes);
@@ -211,8 +205,6 @@ void DiskMonitor::on_checked(const Findings& findings) {
             replica->snapshots().on_damaged(detail);
         }
     }
-    free_bytes_ = findings.free_bytes;
-    space_.on_measured(findings.free_bytes);
     is_rewrite_due_ = is_log_damaged_;
 }
 

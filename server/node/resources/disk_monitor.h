@@ -62,7 +62,6 @@ class DiskMonitor {
     struct Findings {
         raft::DirectoryCheck directory;
         std::map<fsm::StoreId, std::string> snapshot_damage;
-        std::uint64_t free_bytes = 0;  // free space on the log's disk
     };
 
     bool has_damage() const;
@@ -70,7 +69,6 @@ class DiskMonitor {
     bool can_peers_repair() const;
     void warn_of_loss();
     void watch_stalls(std::int64_t now_ns);
-    bool is_busy() const { return is_checking_ || space_.is_measuring(); }
     void begin_check();
     void on_checked(const Findings& findings);
 
@@ -80,9 +78,7 @@ class DiskMonitor {
     StallDetector log_writes_;
     StallDetector checks_;
     std::int64_t next_check_ns_;
-    std::uint64_t check_count_ = 0;           // finished ones
-    std::uint64_t free_bytes_ = 0;            // at the last check
-    std::uint64_t checked_change_bytes_ = 0;  // MemoryUse::changed_bytes then
+    std::uint64_t check_count_ = 0;  // finished ones
     bool is_checking_ = false;
     std::uint64_t persisted_count_ = 0;
     bool has_failing_store_ = false;

@@ -73,9 +73,18 @@ std::uint64_t log_limit_bytes(const DiskUse& disk, std::span<const StoreOnDisk> 
             sizes.versions_bytes,
             std::min(sizes.past_bytes() + unwritten_bytes / stores.size(), past_bytes_max));
     };
-    return std::max(bytes_beyond(disk.available_bytes + disk.log_bytes,
-                                 next_snapshots_bytes(disk, stores, next_past)),
-                    log_segments_min * segment_bytes);
+    // A slow snapshot frees little of the log, so the one after it must fit too. The margin is for
+    // the writes that are under way: they add to the data after the log has made its next file.
+    const std::uint64_t margin_bytes = segment_bytes / 2;
+    return bytes_beyond(
+        disk.available_bytes + disk.log_bytes,
+        next_snapshots_bytes(disk, stores, next_past) + disk.snapshot_growth_bytes + margin_bytes);
+}
+
+void limit_log(std::uint64_t bytes, std::uint64_t segment_bytes, DiskPlan& plan) {
+    plan.log_bytes_max = std::max(bytes, log_segments_min * segment_bytes);
+    plan.log_used_bytes_max = (plan.log_bytes_max / segment_bytes - 1) * segment_bytes;
+    plan.segment_bytes = segment_bytes;
 }
 
 }  // namespace
@@ -94,6 +103,16 @@ std::uint64_t snapshot_reserve_bytes(std::span<const StoreOnDisk> stores) {
         largest = std::max(largest, store.sizes.snapshot_bytes());
     }
     return std::min(sum, 2 * NodePermits::snapshots_max * largest);
+}
+
+DiskPlan plan_ample_disk(const raft::LogSpace& space, std::uint64_t snapshot_bytes,
+                         std::uint64_t segment_bytes) {
+    DiskPlan plan;
+    if (space.free_bytes != UINT64_MAX) {
+        limit_log(bytes_beyond(space.free_bytes + space.file_bytes, 2 * snapshot_bytes),
+                  segment_bytes, plan);
+    }
+    return plan;
 }
 
 DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> stores,
@@ -118,7 +137,6 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
     const std::uint64_t spare_bytes =
         bytes_beyond(capacity_bytes, present_bytes + snapshot_reserve_bytes(presents) + log_bytes);
     // The past is in two snapshots at a time.
-    plan.log_growth_bytes_max = std::max(bytes_beyond(spare_bytes, 2 * past_bytes), segment_bytes);
     const std::uint64_t budget_bytes = bytes_beyond(spare_bytes, segment_bytes) / 2;
     // Dropping versions can't be undone, and affects all nodes. So they stay on a disk that is too
     // small even without them, and a past that weighs little stays in any case.
@@ -129,8 +147,8 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
         const std::uint64_t level_min =
             std::min(fair_level(pasts, segment_bytes / 2), segment_bytes / 2);
         // Versions give way only to writes, not to another program that fills the disk for a while.
-        const std::uint64_t undisplaced_bytes =
-            bytes_beyond(versions_bytes_max, 2 * disk.changed_bytes);
+        const std::uint64_t undisplaced_bytes = bytes_beyond(
+            std::min(versions_bytes_max, disk.versions_bytes_max), 2 * disk.changed_bytes);
         plan.versions_bytes_max = std::max({level, level_min, undisplaced_bytes});
     }
     plan.past_bytes_max =
@@ -139,7 +157,8 @@ DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> store
     if (do_writes_need_snapshot(disk, plan.past_bytes_max, segment_bytes)) {
         plan.versions_bytes_max = plan.past_bytes_max;
     }
-    plan.log_bytes_max = log_limit_bytes(disk, stores, plan.past_bytes_max, segment_bytes);
+    limit_log(log_limit_bytes(disk, stores, plan.past_bytes_max, segment_bytes), segment_bytes,
+              plan);
     return plan;
 }
 

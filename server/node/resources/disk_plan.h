@@ -4,8 +4,8 @@
 // that, these give way in this order: older snapshots, a long log and its reserves; the history's
 // files (history_space.h); the recent events in snapshots; old versions of values.
 //
-// Only a snapshot shortens the log, so the log must not take the space for it while snapshots fail.
-// At that limit the node's disk counts as full.
+// Only a snapshot shortens the log, so the log must not take the space for it. Before that limit,
+// writers wait for a snapshot. While snapshots fail, the node's disk counts as full there instead.
 //
 // All nodes have the same old versions, and dropping them can't be undone. So a plan only says how
 // many this disk has space for, and a leader keeps as many as a quorum has space for. They give way
@@ -18,6 +18,7 @@
 #include <span>
 
 #include "fsm/state_summary.h"
+#include "raft/core/storage.h"
 #include "server/store/node_state.h"
 
 namespace cairn::server {
@@ -35,6 +36,9 @@ struct DiskUse {
     std::uint64_t changed_while_failing_bytes = 0;  // the same since snapshots began to fail
     bool has_blocked_write = false;  // some member has recently held back or refused a write
     std::uint64_t log_bytes = 0;     // the log's part of `replaceable_bytes`
+    std::uint64_t versions_bytes_max = UINT64_MAX;  // of the last plan, which may not be met yet
+    // By how much the snapshots in progress are larger than those that they replace.
+    std::uint64_t snapshot_growth_bytes = 0;
 };
 
 // `log_bytes_max` is the size of a long log.
@@ -44,7 +48,10 @@ bool is_disk_short(std::uint64_t free_bytes, std::uint64_t snapshot_bytes,
 // Returns the space for the snapshots that are written at one time.
 std::uint64_t snapshot_reserve_bytes(std::span<const StoreOnDisk> stores);
 
-// `segment_bytes` is the size of the log's files.
+// In these two, `segment_bytes` is the size of the log's files. The log of a disk that isn't short
+// has a limit too, which holds however late the next measurement is.
+DiskPlan plan_ample_disk(const raft::LogSpace& space, std::uint64_t snapshot_bytes,
+                         std::uint64_t segment_bytes);
 DiskPlan plan_short_disk(const DiskUse& disk, std::span<const StoreOnDisk> stores,
                          std::uint64_t segment_bytes);
 

@@ -38,12 +38,17 @@ void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
     // Fast writers could use up the reserve within one interval.
     const std::uint64_t bytes = bytes_ + upload_bytes;
     measured_bytes_ = std::min(measured_bytes_, bytes);
-    const bool has_grown = bytes - measured_bytes_ > history.log_bytes / 16;
+    // So could the log, and the first snapshots of many stores.
+    const DiskPlan& plan = node_.state.disk_plan;
+    planned_free_bytes_ = std::max(planned_free_bytes_, plan.free_bytes);
+    const std::uint64_t taken_bytes = plan.is_short ? planned_free_bytes_ - plan.free_bytes : 0;
+    const bool has_grown = std::max(bytes - measured_bytes_, taken_bytes) > history.log_bytes / 16;
     if (is_measuring_ || (!has_grown && steady_ns < next_measurement_ns_)) {
         return;
     }
     is_measuring_ = true;
     measured_bytes_ = bytes;
+    planned_free_bytes_ = plan.free_bytes;
     next_measurement_ns_ = steady_ns + space_interval_ns;
     // Jobs end in order, so share() sees the sizes that the histories had at the measurement.
     const auto free_bytes = std::make_shared<std::optional<std::uint64_t>>();

@@ -44,7 +44,8 @@ class HistorySpace {
     std::uint64_t upload_bytes_ = 0;
     bool is_measuring_ = false;
     // At the last measurement.
-    std::uint64_t measured_bytes_ = 0;  // of histories and uploads
+    std::uint64_t measured_bytes_ = 0;      // of histories and uploads
+    std::uint64_t planned_free_bytes_ = 0;  // the most DiskPlan::free_bytes since then
     // These fields hold the values at the last call of share().
     MemoryUse shared_use_;
     std::size_t shared_stores_ = 0;

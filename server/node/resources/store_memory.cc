@@ -102,8 +102,7 @@ void StoreMemory::warn_of_short_disk(const Replica& replica, std::int64_t steady
         spdlog::warn(
             "{} is nearly full: dropping old versions of values, so that no store has more than {} "
             "and its snapshots fit; free some space or enlarge the disk",
-            past_bytes_max_ < node_.state.disk_plan.versions_bytes_max ? "the disk of another node"
-                                                                       : "the disk",
+            is_limit_of_peer_ ? "the disk of another node" : "the disk",
             byte_size_text(past_bytes_max_));
     }
 }
@@ -111,7 +110,10 @@ void StoreMemory::warn_of_short_disk(const Replica& replica, std::int64_t steady
 void StoreMemory::tick(std::int64_t steady_ns) {
     replace_large_snapshots(steady_ns);
     // The list of old entries can name every store, and changes only with a check of the disk.
-    if (steady_ns >= next_release_ns_ || has_old_entries_) {
+    const DiskPlan& disk = node_.state.disk_plan;
+    const bool may_hold_writers =
+        node_.storage.used_bytes() + disk.segment_bytes > disk.log_used_bytes_max;
+    if (steady_ns >= next_release_ns_ || has_old_entries_ || may_hold_writers) {
         next_release_ns_ = steady_ns + node_.options.disk.check_interval_ns / 4;
         release_old_entries();
     }

@@ -21,7 +21,10 @@ class StoreMemory {
     // With each tick. Returns the limits that the cluster should have.
     fsm::Limits set_limits(const MemberLimits& members);
     // With each heartbeat: the DiskPlan::versions_bytes_max that a quorum has space for.
-    void limit_past(std::uint64_t bytes_max) { past_bytes_max_ = bytes_max; }
+    void limit_past(std::uint64_t bytes_max) {
+        past_bytes_max_ = bytes_max;
+        is_limit_of_peer_ = bytes_max < node_.state.disk_plan.versions_bytes_max;
+    }
     // After the turns of the stores.
     void turn(std::int64_t steady_ns);
     // With each heartbeat.
@@ -43,6 +46,7 @@ class StoreMemory {
     fsm::Limits limits_;                             // for all stores together
     std::map<fsm::StoreId, raft::Index> evictions_;  // proposed and not applied
     std::uint64_t past_bytes_max_ = UINT64_MAX;
+    bool is_limit_of_peer_ = false;
     std::int64_t next_check_ns_ = 0;
     std::int64_t next_disk_check_ns_ = 0;
     std::int64_t next_warning_ns_ = 0;

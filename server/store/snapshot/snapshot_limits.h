@@ -36,6 +36,8 @@ struct SnapshotLimits {
     // The disk keeps the entries that a member lacks if it was heard within this time.
     std::int64_t keep_log_ns = 5'000'000'000;
     std::int64_t retry_ns = 10'000'000'000;  // after a snapshot that failed
+    // A snapshot that wouldn't fit waits this long. A follower reports its disk every second.
+    std::int64_t space_wait_ns = 2'500'000'000;
 };
 
 }  // namespace cairn::server

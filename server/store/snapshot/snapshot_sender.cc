@@ -25,6 +25,21 @@ raft::Index SnapshotSender::oldest_index() const {
     return oldest;
 }
 
+bool SnapshotSender::has_old_file(const Transfer& transfer) const {
+    return transfer.is_open && transfer.meta.last_included_index < source_.last_index;
+}
+
+bool SnapshotSender::keeps_old_file() const {
+    return std::ranges::any_of(transfers_,
+                               [this](const Transfer& each) { return has_old_file(each); });
+}
+
+void SnapshotSender::give_up_old_files() {
+    for (Transfer& transfer : transfers_) {
+        transfer.is_given_up = transfer.is_given_up || has_old_file(transfer);
+    }
+}
+
 void SnapshotSender::on_wanted(raft::NodeId peer) {
     for (Transfer& old : transfers_) {
         old.is_replaced = old.is_replaced || old.peer == peer;
@@ -59,6 +74,7 @@ Procedure<> SnapshotSender::run(std::list<Transfer>::iterator transfer) {
     }
     // An open file keeps its space on the disk, even after a newer snapshot has replaced it.
     co_await context_.procedures.offload(context_.runner, [file = transfer->file] { *file = {}; });
+    transfer->is_open = false;
     // The core asks again after a failure. Without the pause, a bad file would be read in a loop.
     if (!co_await context_.procedures.until(is_over, transfer->resent_ns + limits_.resend_ns + 1)) {
         node_.snapshot_failed(transfer->peer);
@@ -86,6 +102,7 @@ Procedure<bool> SnapshotSender::open(Transfer& transfer) {
         source_.on_damaged(file->result.error().text);
         co_return false;
     }
+    transfer.is_open = true;
     transfer.meta = file->reader->meta();
     transfer.content = file->reader->content();
     source_.on_begun();
@@ -103,7 +120,9 @@ Procedure<> SnapshotSender::send(Transfer& transfer) {
         return context_.procedures.now_ns() - transfer.resent_ns > limits_.resend_ns;
     };
     const File& file = *transfer.file;
-    const auto is_over = [&] { return !is_wanted(transfer) || is_outdated(transfer); };
+    const auto is_over = [&] {
+        return !is_wanted(transfer) || is_outdated(transfer) || transfer.is_given_up;
+    };
     for (bool goes_on = true; goes_on && !is_over();) {
         const std::uint64_t offset = transfer.sent_offset;
         if (!may_send() && is_silent()) {

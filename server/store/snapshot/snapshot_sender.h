@@ -49,6 +49,10 @@ class SnapshotSender {
 
     // The index of the oldest snapshot that a member is getting, or else raft::index_max.
     raft::Index oldest_index() const;
+    // Whether a transfer keeps the file of a replaced snapshot open, and so its space on the disk.
+    bool keeps_old_file() const;
+    // Ends those transfers. Their members then get the newest snapshot.
+    void give_up_old_files();
 
  private:
     // A running job has exclusive use of this struct.
@@ -70,6 +74,8 @@ class SnapshotSender {
         std::map<std::uint64_t, char> first_bytes;  // of the unacknowledged chunks, by offset
         bool sent_all = false;                      // since the member last started over
         bool is_replaced = false;                   // a newer transfer to the same member has begun
+        bool is_open = false;                       // its file
+        bool is_given_up = false;
         std::shared_ptr<File> file = std::make_shared<File>();
     };
 
@@ -82,6 +88,7 @@ class SnapshotSender {
 
     bool is_wanted(const Transfer& transfer) const;
     bool is_outdated(const Transfer& transfer) const;
+    bool has_old_file(const Transfer& transfer) const;
     void send_chunk(const Transfer& transfer, std::uint64_t offset, std::string_view data);
 
     raft::Node& node_;

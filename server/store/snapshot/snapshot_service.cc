@@ -100,6 +100,12 @@ std::uint64_t SnapshotService::event_bytes_max() const {
            std::min(disk_.past_bytes_max, state_.sizes().versions_bytes + last_event_bytes);
 }
 
+std::uint64_t SnapshotService::expected_bytes() const {
+    const fsm::StateSizes sizes = state_.sizes();
+    return sizes.snapshot_bytes() - sizes.past_bytes() +
+           std::min(sizes.past_bytes(), std::max(sizes.versions_bytes, disk_.past_bytes_max));
+}
+
 void SnapshotService::release_log_until(raft::Index index) {
     // The entries after a damaged snapshot stay on disk, in case the file is put back, but only
     // until they keep the other stores from recycling the log.
@@ -139,7 +145,31 @@ void SnapshotService::on_damaged(const std::string& detail) {
     }
 }
 
+// Space is often about to get free: the leader drops old versions, the history gives way, or a
+// deleted file still shrinks. A short wait then saves a failure, after which the disk would count
+// as full until the retry. A snapshot that stays too large waits only once.
+bool SnapshotService::should_await_space() {
+    const std::uint64_t margin_bytes = disk_.segment_bytes / 4;
+    const std::uint64_t versions_bytes = state_.sizes().versions_bytes;
+    const bool has_space = expected_bytes() + margin_bytes <= disk_.free_bytes;
+    const bool fits = has_space && versions_bytes - std::min(versions_bytes, margin_bytes) <=
+                                       disk_.past_bytes_max;
+    const auto note = [this](bool is_so, std::optional<std::int64_t>& since_ns) {
+        since_ns = is_so ? std::optional(since_ns.value_or(now_ns_)) : std::nullopt;
+        return now_ns_ - since_ns.value_or(now_ns_);
+    };
+    // A member that is slow or dead must not keep the writers waiting.
+    const bool is_held_by_member = !has_space && sender_.keeps_old_file();
+    if (note(is_held_by_member, held_by_member_since_ns_) >= limits_.space_wait_ns / 2) {
+        sender_.give_up_old_files();
+    }
+    const std::int64_t waited_ns = note(!fits && !is_held_by_member, too_large_since_ns_);
+    return !fits && waited_ns < limits_.space_wait_ns && waiting_.empty() && !is_damaged_ &&
+           !has_failed_;
+}
+
 void SnapshotService::maybe_begin(bool is_log_long) {
+    awaits_space_ = false;
     if (taking_ || in_memory_) {
         return;
     }
@@ -156,7 +186,9 @@ void SnapshotService::maybe_begin(bool is_log_long) {
     // The log of a restored cluster may begin after the state until its first entry is applied.
     const bool is_possible = applied >= last_index_ + (is_damaged_ || has_failed_ ? 0 : 1) &&
                              applied >= std::max<raft::Index>(node_.core().log().base().index, 1);
-    if (!due || !is_possible || now_ns_ < retry_at_ns_) {
+    const bool is_wanted = due && is_possible && now_ns_ >= retry_at_ns_;
+    awaits_space_ = is_wanted && should_await_space();
+    if (!is_wanted || awaits_space_) {
         permit_.reset();
     } else if (permits_.try_acquire(permit_)) {
         context_.procedures.spawn(take_snapshot());
@@ -211,6 +243,7 @@ Procedure<> SnapshotService::take_snapshot() {
     const auto taking = taking_ = std::make_shared<Taking>();
     taking->meta = meta_of(position, node_.core().configurations().at(position.index));
     taking->replay_bytes = checkpointer_.replay_bytes();
+    taking->expected_bytes = expected_bytes();
     preparation.begin();
     state_.data()->begin_snapshot(event_bytes_max());
     older_peak_bytes_ = peak_data_bytes();
@@ -226,7 +259,14 @@ Procedure<> SnapshotService::take_snapshot() {
     co_await context_.procedures.until(
         [&] { return !taking->goes_on() || !preparation.is_running(); });
     if (taking->goes_on()) {
-        co_await queue_write([](raft::SnapshotWriter& file) { return file.commit(); });
+        co_await queue_write(
+            [files = context_.files, is_short = disk_.is_short](raft::SnapshotWriter& file) {
+                const raft::IoResult<void> committed = file.commit();
+                if (committed && is_short) {
+                    files->delete_older();
+                }
+                return committed;
+            });
         co_await context_.procedures.until([&] { return taking->jobs == 0; });
     }
     taking_ = nullptr;

@@ -14,6 +14,7 @@
 // one.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -78,9 +79,11 @@ class SnapshotService {
     // For a store that is deleted, after its procedures were stopped. Jobs may still be running.
     void close();
     bool is_taking() const { return permit_ != nullptr; }
+    bool awaits_space() const { return awaits_space_; }
     std::int64_t next_turn_ns() const {
         return next_turn::each_tick_if(is_taking() || is_failing() || is_damaged_ ||
-                                       install_permit_ || in_memory_ || !trimmer_.is_idle());
+                                       awaits_space_ || install_permit_ || in_memory_ ||
+                                       !trimmer_.is_idle());
     }
     // Frees entries up to freeable_index(), down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
@@ -106,10 +109,9 @@ class SnapshotService {
     std::uint64_t long_log_bytes() const {
         return freeable_index() > last_index_ ? checkpointer_.replay_bytes() : 0;
     }
-    // About how much the log has grown since the snapshot in progress began; 0 without one.
-    std::uint64_t log_growth_bytes() const {
-        return taking_ && taking_->goes_on() ? checkpointer_.replay_bytes() - taking_->replay_bytes
-                                             : 0;
+    // About how large the snapshot in progress will be; 0 without one.
+    std::uint64_t taking_bytes() const {
+        return taking_ ? std::max(taking_->expected_bytes, taking_->bytes) : 0;
     }
     // The size of the snapshot that the leader is sending; 0: none.
     std::uint64_t incoming_bytes() const { return incoming_bytes_; }
@@ -133,6 +135,7 @@ class SnapshotService {
     struct Taking {
         raft::SnapshotMeta meta;
         std::uint64_t bytes = 0;
+        std::uint64_t expected_bytes = 0;
         std::uint64_t replay_bytes = 0;  // of the entries that it makes unnecessary
         std::size_t unwritten_bytes = 0;
         std::size_t jobs = 0;  // that haven't ended
@@ -170,8 +173,11 @@ class SnapshotService {
     double log_share() const;
     // Returns the most that the next snapshot may have of events.
     std::uint64_t event_bytes_max() const;
+    // Estimates the size of a snapshot that begins now.
+    std::uint64_t expected_bytes() const;
     void review_in_memory();
     void maybe_begin(bool is_log_long);
+    bool should_await_space();
     Procedure<> take_snapshot();
     Procedure<> write_slices();
     // Waits only until the step is queued. It is skipped if an earlier one has failed.
@@ -201,6 +207,10 @@ class SnapshotService {
     std::int64_t now_ns_ = 0;
     DiskPlan disk_;
     std::int64_t retry_at_ns_ = 0;
+    // For these three, see should_await_space().
+    std::optional<std::int64_t> too_large_since_ns_;
+    std::optional<std::int64_t> held_by_member_since_ns_;
+    bool awaits_space_ = false;
     std::uint64_t incoming_bytes_ = 0;
     raft::Index last_index_ = 0;        // of the newest snapshot on disk
     raft::Index wanted_index_ = 0;      // by take_including()

@@ -22,15 +22,9 @@ constexpr std::size_t light_reserve_divisor = 5;
 constexpr std::size_t period_share_divisor = 4;
 // A user is light with less than half of the heaviest one's bytes. So equal floods are all heavy.
 constexpr std::size_t light_user_divisor = 2;
-// An eighth of a follower's log always counts as free. Light users then go on even if other stores
-// have filled it.
+// An eighth of the memory for a follower's log always counts as free. Light users then go on even
+// if other stores have filled it.
 constexpr std::size_t reported_free_divisor = 8;
-// While the disk's plan is outdated, the logs and histories of all stores together have this
-// capacity. A disk that isn't short has more.
-constexpr std::uint64_t unmeasured_disk_bytes = std::uint64_t{64} << 20U;
-// Before this version, the leader may be one that holds renewals back together with the puts. A
-// follower then reports only what it has measured.
-constexpr fsm::Version unmeasured_reports_version = 26;
 // The last 32nd is for commands that store nothing. If snapshots fail for lack of disk space,
 // deletes can make them fit.
 constexpr std::size_t delete_reserve_divisor = 32;
@@ -62,32 +56,32 @@ Admission::Admission(const raft::Core& core, raft::Transport& transport, const S
       large_bytes_(limits.large_bytes_max) {}
 
 void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own,
-                           std::uint64_t log_growth_bytes) {
+                           std::uint64_t log_disk_bytes) {
     const std::size_t whole = limits_.held_bytes_max;
     const std::size_t bytes =
         std::min(whole, fair_share(node.used.write_bytes - own.write_bytes,
                                    node_queue_factor * whole, store_queue_weight));
     queued_bytes_.set_max(bytes);
     queued_.set_max(bytes == whole ? limits_.held_max : limits_.held_max * bytes / whole);
+    reserve_.update(
+        node, own,
+        core_.is_leader() && core_.log().matches(state_.summary().applied_index(), core_.term()));
     free_data_bytes_ =
-        node.data_bytes_max -
-        std::min(node.used.data_bytes + node.used.unapplied_bytes, node.data_bytes_max);
+        std::max(reserve_.free_bytes(),
+                 node.data_bytes_max - std::min(node.used.data_bytes + node.used.unapplied_bytes,
+                                                node.data_bytes_max));
     others_log_bytes_ = node.used.log_bytes - own.log_bytes;
     largest_log_bytes_ = node.largest_log_bytes;
     does_large_wait_ = false;
-    const std::uint64_t growth_bytes_max = node.disk_plan.log_growth_bytes_max;
-    disk_ = {growth_bytes_max - std::min(growth_bytes_max, log_growth_bytes), growth_bytes_max};
-    if (node.unplanned_bytes > 0 &&
-        (core_.is_leader() || state_.summary().version() >= unmeasured_reports_version)) {
-        // Heavy users wait first, and the last part is for commands that store nothing.
-        const std::size_t bytes_max = std::min(growth_bytes_max, unmeasured_disk_bytes);
-        const std::size_t used_bytes = 2 * node.unplanned_bytes;  // in a log and in a history
-        const std::size_t left_bytes =
-            std::clamp(bytes_max - std::min(bytes_max, used_bytes),
-                       bytes_max / delete_reserve_divisor, bytes_max / reported_free_divisor);
-        // A disk that is known to have no space left stops renewals, too.
-        disk_ = {std::min(disk_.free_bytes, left_bytes), bytes_max, disk_.free_bytes > 0};
-    }
+    // Writers are paced only within the last segment, when a snapshot has long been due.
+    const DiskPlan& disk = node.disk_plan;
+    disk_ = {disk.log_used_bytes_max - std::min(disk.log_used_bytes_max, log_disk_bytes),
+             Capacity::nearly_full_divisor * disk.segment_bytes, true};
+    // The limit can fall below the log's size. The writes under way must still fit then, because
+    // the entry that drops old versions comes after them.
+    spent_at_bytes_ = disk_.free_bytes > 0 ? UINT64_MAX : std::min(spent_at_bytes_, log_disk_bytes);
+    is_disk_exhausted_ =
+        disk_.free_bytes == 0 && log_disk_bytes - spent_at_bytes_ > disk.segment_bytes / 4 * 3;
     measure_logs(now_ns);
 }
 
@@ -185,10 +179,6 @@ void Admission::measure_logs(std::int64_t now_ns) {
     if (!log_.is_nearly_full() || (has_plenty_ && has_period_ended)) {
         period_began_ns_ = now_ns;
         taken_bytes_.clear();
-    } else if (log_.is_unmeasured && has_period_ended) {
-        // Renewals get a new part, so that no lock expires during a long wait.
-        period_began_ns_ = now_ns;
-        std::erase_if(taken_bytes_, [](const auto& each) { return !each.first.second; });
     }
     if (!log_.is_nearly_full()) {
         paced_bytes_.clear();
@@ -205,16 +195,17 @@ void Admission::report_to_leader(const Capacity& own, std::int64_t now_ns) {
     v1::PeerNote note;
     note.mutable_log_room()->set_free_bytes(own.free_bytes);
     note.mutable_log_room()->set_bytes_max(own.bytes_max);
-    note.mutable_log_room()->set_is_unmeasured(own.is_unmeasured);
+    note.mutable_log_room()->set_is_of_disk(own.is_of_disk);
     // A report that is lost is sent again, or the last one expires.
     transport_.send_application(core_.leader_id(), note.SerializeAsString());
     sent_ = {own, now_ns};
 }
 
 void Admission::on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns) {
-    const Capacity capacity{
-        std::max(report.free_bytes(), report.bytes_max() / reported_free_divisor),
-        report.bytes_max(), report.is_unmeasured()};
+    const std::size_t free_bytes_min =
+        report.is_of_disk() ? 0 : report.bytes_max() / reported_free_divisor;
+    const Capacity capacity{std::max(report.free_bytes(), free_bytes_min), report.bytes_max(),
+                            report.is_of_disk()};
     commit_indexes_ = {commit_indexes_[1], core_.commit_index()};
     if (capacity.is_nearly_full()) {
         reports_[from] = {capacity, now_ns};
@@ -247,6 +238,9 @@ Admission::Capacity Admission::capacity_of_quorum(std::int64_t now_ns) {
 
 bool Admission::has_log_part(const Writer& writer, std::string_view command) const {
     const bool stores = fsm::needs_room(command);
+    if (!stores && log_.is_of_disk) {
+        return true;  // see DiskPlan::log_used_bytes_max
+    }
     const std::size_t bytes = command.size() + entry_memory_bytes;
     const std::size_t reserved_bytes = stores ? log_.bytes_max / delete_reserve_divisor : 0;
     if (bytes + reserved_bytes > log_.free_bytes) {
@@ -263,9 +257,12 @@ bool Admission::has_log_part(const Writer& writer, std::string_view command) con
            log_.free_bytes / (is_light && !has_plenty_ ? 1 : period_share_divisor);
 }
 
-// Uncommitted entries may need later entries in order to commit, and no snapshot frees them. Only
-// the stores with the largest logs wait.
+// Uncommitted entries may need later entries in order to commit, and no snapshot frees them. If the
+// memory is short, only the stores with the largest logs wait.
 bool Admission::is_log_full() const {
+    if (is_disk_exhausted_ && core_.log().matches(core_.commit_index(), core_.term())) {
+        return true;
+    }
     const std::size_t own_bytes = log_memory_bytes(core_.log());
     return own_bytes + others_log_bytes_ >= log_bytes_max_ &&
            log_memory_bytes(core_.log(), 0, core_.commit_index()) >

@@ -10,7 +10,7 @@
 // A log is nearly full when more than half of its memory is used; a snapshot is due before that.
 // The values that a snapshot keeps beyond the limit for the data count, too. A follower reports a
 // nearly full log to the leader. When the log is full, it drops entries and gets them again later.
-// The same goes for the space on a short disk, while a snapshot is being written.
+// The same goes for the space that the log may take on the disk.
 //
 // Owned by the replica, on the Raft thread; it is told the time.
 #pragma once
@@ -29,6 +29,7 @@
 #include "raft/core/transport.h"
 #include "server/store/node_state.h"
 #include "server/store/store_state.h"
+#include "server/store/write/data_reserve.h"
 #include "server/store/write/shared_limit.h"
 #include "server/store/write/write_limits.h"
 
@@ -45,8 +46,7 @@ class Admission {
  public:
     // Users get a new part of a nearly full log this often, until only a fifth of it is left. The
     // last fifth is for users who have taken less than the free capacity, or less than half as much
-    // as the heaviest user. While the limit is that of an unmeasured disk, this node's or the
-    // quorum's, commands that store nothing get a new part in each period, even of the last fifth.
+    // as the heaviest user.
     static constexpr std::int64_t period_ns = 1'000'000'000;
     // A nearly full log is reported this often.
     static constexpr std::int64_t report_ns = 50'000'000;
@@ -70,9 +70,9 @@ class Admission {
               const WriteQueueLimits& limits, std::size_t log_bytes_max);
 
     // Call this before anything is proposed in a turn. `own` is this store's part of `node.used`.
-    // See SnapshotService::log_growth_bytes().
+    // `log_disk_bytes` is raft::Storage::used_bytes().
     void start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own,
-                    std::uint64_t log_growth_bytes = 0);
+                    std::uint64_t log_disk_bytes = 0);
     void on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns);
 
     // Fills `ticket` if the write may wait for a leader or for its turn.
@@ -100,6 +100,9 @@ class Admission {
     // stores together have no capacity for it, fsm::append_cluster_full() marks it.
     [[nodiscard]] Ticket take(const Cost& cost, std::string& command, raft::Index index);
 
+    // How much this store's data may still grow if the cluster is full.
+    std::uint64_t reserve_bytes() const { return reserve_.free_bytes(); }
+
     // Counts a write that came while no quorum had space for the log.
     void count_blocked_write() { ++blocked_writes_; }
     // Returns how often a write was counted so, or had to wait until a snapshot frees the log.
@@ -107,7 +110,7 @@ class Admission {
 
     // Whether writers are paced in this turn. Commands that store nothing then have their own part.
     bool is_log_nearly_full() const { return log_.is_nearly_full(); }
-    // Whether a follower must drop entries now. True only if a snapshot can free the memory.
+    // Whether a follower must drop entries now. True only if a snapshot can free the log.
     bool is_log_full() const;
     // Returns false while the log is full and a snapshot in progress keeps too many old values.
     // Slowing writers is too late for a node that catches up: a small entry that it already has can
@@ -122,7 +125,7 @@ class Admission {
 
         std::size_t free_bytes = SIZE_MAX;
         std::size_t bytes_max = SIZE_MAX;
-        bool is_unmeasured = false;  // see NodeState::unplanned_bytes
+        bool is_of_disk = false;  // otherwise of the memory
         bool is_nearly_full() const { return free_bytes < bytes_max / nearly_full_divisor; }
     };
     struct CapacityReport {
@@ -151,9 +154,13 @@ class Admission {
     std::size_t others_log_bytes_ = 0;
     std::size_t largest_log_bytes_ = 0;
     std::uint64_t free_data_bytes_ = UINT64_MAX;
-    Capacity disk_;           // for the log, beside the snapshot in progress
+    DataReserve reserve_;
+    Capacity disk_;           // for the log
     Capacity log_;            // this node's or the quorum's, whichever is fuller
     bool has_plenty_ = true;  // more than a fifth of log_
+    // The log's size when disk_ ran out, and whether it has grown far beyond that.
+    std::uint64_t spent_at_bytes_ = UINT64_MAX;
+    bool is_disk_exhausted_ = false;
     bool may_apply_ = true;
     bool does_large_wait_ = false;
 

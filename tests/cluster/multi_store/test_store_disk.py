@@ -194,6 +194,24 @@ def test_a_refused_write_names_the_limit_that_was_reached(make_cluster):
     eventually(lambda: "empty refuses writes, because the cluster" in cairn(cluster, "status").stdout, "the status agrees")
 
 
+def test_a_small_store_takes_locks_in_a_full_cluster_also_after_a_restart(make_cluster):
+    cluster = make_cluster(options=["--max-data-bytes", "1000000"])
+    quiet, *tenants = (create(cluster, name) for name in ("quiet", "big", "first", "second"))
+    quiet.write("settings", "x" * 100_000)
+    for tenant, value_bytes in zip(tenants, (100_000, 1000, 1000)):
+        for store in (quiet, *tenants):
+            store.wait_caught_up()
+        client = tenant.client()
+        for size in (value_bytes, value_bytes // 100):
+            assert any(client.put(f"{size}/{number}", "x" * size).status == 507 for number in range(200))
+    expect(quiet.client().put("lock", "mine", ttl="1h", create=True), 201)
+    for node in cluster.nodes:
+        node.terminate()
+    cluster.start()
+    expect(quiet.client().put("next-lock", "mine", ttl="1h", create=True), 201)
+    expect(tenants[0].client().put("more", "x" * 1000), 507, "store_full")
+
+
 def test_restores_take_turns(make_cluster, directory):
     cluster = make_cluster()
     node, source = cluster.nodes[0], create(cluster, "source")

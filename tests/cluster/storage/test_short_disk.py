@@ -6,8 +6,8 @@ import json
 import os
 import pathlib
 import resource
-import shutil
 import subprocess
+import threading
 
 import cluster as harness
 import etcd
@@ -70,6 +70,78 @@ def test_many_writers_overwrite_on_a_short_disk(make_cluster):
         node.wait_for_log(DROPPING)
 
 
+@contextlib.contextmanager
+def repeating(step, pause_s):
+    stop = threading.Event()
+
+    def repeat():
+        while not stop.wait(pause_s):
+            step(stop)
+
+    finish = harness.in_background(repeat)
+    try:
+        yield
+    finally:
+        stop.set()
+        finish()
+
+
+def stalling(cluster):
+    """The leader's snapshot thread runs only now and then, as on a busy machine."""
+    pid = cluster.leader().process.pid
+
+    def stall(stop):
+        with paused_thread(pid, "cairn-snap"):
+            stop.wait(0.4)
+
+    return repeating(stall, 0.2)
+
+
+def restarting(cluster):
+    follower = cluster.followers()[0]
+
+    def restart(stop):
+        follower.kill()
+        stop.wait(1)
+        follower.start()
+
+    return repeating(restart, 1.5)
+
+
+def check_large_overwrites_wait(cluster, rounds, disturb):
+    """10 MB of data on the smallest disk that limits.md allows for it."""
+    def put(number, content):
+        with contextlib.closing(nodes[number % len(nodes)].client(120)) as client:
+            for count in range(rounds):
+                name = f"v/{(number + count) % 10}" if len(content) > 1 else "small"
+                response = client.request("PUT", f"/v1/raw/{name}?timeout=60s", content)
+                assert response.status in (200, 201), response
+
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            stack.enter_context(small_disk(node, "tmpfs", 125))
+        start(cluster, 32_768)  # the log's memory must not be what stops the writers
+        nodes = [cluster.leader(), *cluster.followers()[1:]]
+        with disturb(cluster):
+            for finish in [harness.in_background(lambda n=n: put(n, greedy.LARGE if n else b"x")) for n in range(17)]:
+                finish(300)
+        assert not [node.id for node in nodes if "the disk is full" in node.log_tail(4000)]
+
+
+def test_large_overwrites_wait_on_the_smallest_disk(make_cluster):
+    check_large_overwrites_wait(unstarted(make_cluster), 30, stalling)
+
+
+@harness.long
+def test_large_overwrites_wait_on_the_smallest_disks_of_three_nodes(make_cluster):
+    check_large_overwrites_wait(unstarted(make_cluster, 3), 60, stalling)
+
+
+@harness.long
+def test_large_overwrites_wait_while_a_follower_restarts_and_gets_snapshots(make_cluster):
+    check_large_overwrites_wait(unstarted(make_cluster, 3), 120, restarting)
+
+
 def test_writers_wait_for_a_snapshot_thread_that_gets_no_processor(make_cluster):
     cluster = unstarted(make_cluster)
     node = cluster.nodes[0]
@@ -107,7 +179,7 @@ def queued_writes(node):
 def test_a_renewal_passes_its_users_writes_that_wait_for_the_snapshot_thread(make_cluster):
     cluster = unstarted(make_cluster)
     node = cluster.nodes[0]
-    with small_disk(node, "tmpfs", 310):
+    with small_disk(node, "tmpfs", 125):
         start(cluster, 32_768)
         expect(node.client().put("lock", "mine", ttl="1h"), 201)
         with paused_thread(node.process.pid, "cairn-snap"), contextlib.closing(node.client(60)) as client:
@@ -124,7 +196,7 @@ def test_a_renewal_passes_its_users_writes_that_wait_for_the_snapshot_thread(mak
 def test_a_renewal_gets_into_a_queue_that_waiting_puts_have_filled(make_cluster):
     cluster = unstarted(make_cluster)
     node = cluster.nodes[0]
-    with small_disk(node, "tmpfs", 310), contextlib.ExitStack() as sockets:
+    with small_disk(node, "tmpfs", 125), contextlib.ExitStack() as sockets:
         start(cluster, 32_768)
         expect(node.client().put("lock", "mine", ttl="1h"), 201)
         with paused_thread(node.process.pid, "cairn-snap"):
@@ -145,7 +217,7 @@ def test_a_renewal_gets_into_a_queue_that_waiting_puts_have_filled(make_cluster)
 def test_renewals_through_a_follower_pass_writes_that_wait_for_the_leaders_snapshot_thread(make_cluster):
     cluster = unstarted(make_cluster, 3, etcd=True)
     leader, follower, _ = cluster.nodes
-    with small_disk(leader, "tmpfs", 310):
+    with small_disk(leader, "tmpfs", 125):
         start(cluster, 32_768)
         cluster.wait_for_etcd()
         eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200,
@@ -169,14 +241,14 @@ def test_renewals_through_a_follower_pass_writes_that_wait_for_the_leaders_snaps
 def test_renewals_outlast_a_stalled_snapshot_thread_of_a_follower(make_cluster):
     cluster = unstarted(make_cluster, 2)
     leader, follower = cluster.nodes
-    lock = "lock-" + "x" * 500  # with a long name, fewer renewals use up a period's part
+    lock = "lock-" + "x" * 500  # with a long name, the renewals need more than any writer may still take
 
     def renew():
         with contextlib.closing(leader.client(60)) as client:
             for _ in range(1200):
                 expect(client.request("PATCH", f"/v1/values/{lock}?timeout=30s", {"ttl": "1h"}), 200)
 
-    with small_disk(follower, "tmpfs", 800):
+    with small_disk(follower, "tmpfs", 125):
         start(cluster, 32_768)
         eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200,
                    "it leads")
@@ -192,7 +264,7 @@ def test_an_etcd_transaction_passes_no_put_that_waits_for_the_snapshot_thread(ma
     """The Lock service relies on this order after a put with an unknown outcome."""
     cluster = unstarted(make_cluster, etcd=True)
     node = cluster.nodes[0]
-    with small_disk(node, "tmpfs", 310):
+    with small_disk(node, "tmpfs", 125):
         start(cluster, 32_768)
         cluster.wait_for_etcd()
         with paused_thread(node.process.pid, "cairn-snap"):
@@ -220,9 +292,9 @@ def test_writers_of_many_stores_wait_for_the_snapshot_thread(make_cluster):
         with paused_thread(node.process.pid, "cairn-snap"), concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
             refusals = pool.map(lambda name: write_until_refused(node, f"/v1/raw/v?store={name}", 100_000), names)
             assert {refusal.status for refusal in refusals} <= {503, 504}
-            assert shutil.disk_usage(node.data_dir).free > 150 * greedy.MIB, shutil.disk_usage(node.data_dir)
+            assert "the disk is full" not in node.log_tail(4000)
             with contextlib.closing(node.client(60)) as client:
-                for name in names + names[:1] * 15_000:  # more than one period's reserve
+                for name in names + names[:1] * 15_000:  # more than any writer may still take
                     expect(client.request("PATCH", f"/v1/values/lock?store={name}", {"ttl": "1h"}), 200)
         write(node, range(100), 0)
         assert "No space left" not in node.log_tail(4000)

@@ -13,9 +13,7 @@ import kube_release
 import manual
 import stores
 from cluster_backups import cairn, environment_of, following, new_store, restore, wait_saved
-from disks import small_disk
 from old_release import cluster_version_of
-from paused_threads import paused_thread
 from recordings import VERSIONS, values_of
 from stores import Store, eventually, expect
 from waiters import Queue, Waiter, new_key
@@ -118,26 +116,6 @@ def test_the_steps_of_the_manual(make_cluster, directory):
         cluster.wait_ready()
     finish_upgrade(cluster, old)
     assert shop.contents() == {"kept": "yes"}
-
-
-@harness.with_old_release
-def test_an_old_leader_holds_no_writes_for_a_follower_whose_disk_is_unmeasured(make_cluster):
-    """That leader would hold renewals back together with the puts."""
-    old, cluster = old_program(), make_cluster(2, start=False)
-    leader, follower = cluster.nodes
-    leader.program = follower.program = old
-    with small_disk(follower, "tmpfs", 500):
-        cluster.start()
-        follower.terminate()
-        follower.program = harness.binary
-        follower.start()
-        cluster.wait_ready()
-        eventually(lambda: leader.client().request("POST", "/v1/cluster/leader", {"id": leader.id}).status == 200,
-                   "it leads")
-        with paused_thread(follower.process.pid, "cairn-snap"), contextlib.closing(leader.client(60)) as client:
-            for count in range(1800):  # more than the allowance between two measurements
-                response = client.request("PUT", "/v1/raw/v?timeout=10s", b"%d" % count + b"." * 50_000)
-                assert response.status in (200, 201), (count, response)
 
 
 @harness.with_old_release

@@ -286,11 +286,35 @@ TEST_CASE("wal: it keeps more reserves for more data, and gives them back") {
     log.reopen();
 }
 
+TEST_CASE("wal: at a soft limit it prepares no file, but an append gets one") {
+    MemoryFileSystem files;
+    Logged log(files);
+    Wal& wal = *log.opened.wal;
+    const std::uint64_t segment_bytes = log.options.segment_bytes;
+    wal.set_file_bytes_max(2 * segment_bytes, LogLimit::soft);
+    for (Index index = 1; wal.figures().segments < 4; ++index) {
+        const auto entries = entries_of(index, 1, 1, 1000);
+        const WalAppend part{.group = 1, .entries = entries};
+        const std::uint64_t used_bytes = wal.figures().used_bytes;
+        REQUIRE(wal.append({&part, 1}));
+        CHECK(wal.figures().used_bytes >= used_bytes + 1000);
+        REQUIRE(wal.prepare_reserve(segment_bytes) == IoResult<bool>(true));
+        CHECK(wal.measure_space().file_bytes ==
+              std::max<std::uint64_t>(wal.figures().segments, 2) * segment_bytes);
+    }
+    wal.set_file_bytes_max(5 * segment_bytes, LogLimit::soft);
+    REQUIRE(wal.prepare_reserve(segment_bytes));
+    CHECK(wal.figures().file_bytes == 5 * segment_bytes);
+    wal.set_file_bytes_max(4 * segment_bytes, LogLimit::soft);
+    wal.check(1);
+    CHECK(wal.figures().file_bytes == 4 * segment_bytes);
+}
+
 TEST_CASE("wal: it adds no file beyond its limit, and goes on after a release") {
     MemoryFileSystem files;
     Logged log(files);
     Wal& wal = *log.opened.wal;
-    wal.set_file_bytes_max(4 * log.options.segment_bytes);
+    wal.set_file_bytes_max(4 * log.options.segment_bytes, LogLimit::hard);
     const auto append = [&wal](Index index) {
         const auto entries = entries_of(index, 1, 1, 1000);
         const WalAppend part{.group = 1, .entries = entries};

@@ -76,6 +76,22 @@ TEST_CASE("disk plan: the past gives way only as fast as the stores write") {
     CHECK(past_mib_max(110, 200, {store_of(75, 100)}, 1) == 98);
 }
 
+TEST_CASE("disk plan: frequent plans let as many versions give way as rare ones") {
+    const std::vector<StoreOnDisk> stores{store_of(75, 100)};
+    DiskUse disk{110 * mib, 200 * mib, mib};
+    for (int count = 0; count < 10; ++count) {
+        disk.versions_bytes_max = plan_short_disk(disk, stores, 16 * mib).versions_bytes_max;
+    }
+    CHECK(disk.versions_bytes_max == 80 * mib);
+}
+
+TEST_CASE("disk plan: writers wait a whole segment before the limit of the log") {
+    const DiskPlan plan = plan_ample_disk({200 * mib, 32 * mib}, 50 * mib, 16 * mib);
+    CHECK(plan.log_bytes_max == 132 * mib);
+    CHECK(plan.log_used_bytes_max == 112 * mib);
+    CHECK(plan_ample_disk({}, 50 * mib, 16 * mib).log_used_bytes_max == UINT64_MAX);
+}
+
 TEST_CASE("disk plan: the failed snapshot of a tiny store costs the others no versions") {
     for (const std::uint64_t versions_mib : {0U, 3U}) {
         CHECK(past_mib_max(2, 1000, {store_of(0, versions_mib, true), store_of(30, 30)}, 0) >= 30);
@@ -115,6 +131,15 @@ TEST_CASE("disk plan: the log leaves the space for the next snapshots, if that c
     CHECK(log_mib_max(700, {store_of(250, 0), store_of(250, 50)}) <= 250);
     CHECK(log_mib_max(500, {store_of(500, 60)}) == 64);
     CHECK(log_mib_max(400, {store_of(500, 0)}) == UINT64_MAX / mib);
+}
+
+TEST_CASE("disk plan: the log also leaves the space by which a snapshot in progress is larger") {
+    const std::vector<StoreOnDisk> stores{store_of(500, 0)};
+    DiskUse disk{
+        .available_bytes = 700 * mib, .replaceable_bytes = 500 * mib, .log_bytes = 100 * mib};
+    const std::uint64_t bytes_max = plan_short_disk(disk, stores, 16 * mib).log_bytes_max;
+    disk.snapshot_growth_bytes = 50 * mib;
+    CHECK(plan_short_disk(disk, stores, 16 * mib).log_bytes_max == bytes_max - 50 * mib);
 }
 
 TEST_CASE("log reuse: it follows the data and the recent writes, up to a limit") {

@@ -174,6 +174,30 @@ TEST_CASE("snapshots: a full disk is said, leaves the log alone, and is tried ag
     CHECK(raft::test::latest_index(*rig.store) == 21);
 }
 
+TEST_CASE("snapshots: one that wouldn't fit waits a while for space") {
+    const SnapshotLimits limits = small_limits();
+    Rig rig({1}, limits);
+    rig.node.lead();
+    rig.write(20);
+    rig.free_disk_bytes = 10;
+    rig.service.take_including(rig.state.summary().applied_index());
+    rig.settle();
+    rig.pass(limits.space_wait_ns - 1);
+    CHECK(rig.service.statistics().taken == 0);
+    CHECK(rig.service.next_turn_ns() != next_turn::never);
+    SUBCASE("until there is space") {
+        rig.free_disk_bytes = UINT64_MAX;
+    }
+    SUBCASE("until somebody asks for it") {
+        rig.ask();
+    }
+    SUBCASE("but not for ever") {
+        ++rig.now;
+    }
+    rig.settle();
+    CHECK(rig.service.statistics().taken == 1);
+}
+
 TEST_CASE("snapshots: a queue that is full only delays one") {
     Rig rig({1}, small_limits());
     rig.node.lead();

@@ -52,6 +52,10 @@ std::string reads_of(const std::string& name, int count, std::size_t put_bytes =
     return command;
 }
 
+NodeState short_disk() {
+    return {.disk_plan = {.log_used_bytes_max = 48 * megabyte, .segment_bytes = 16 * megabyte}};
+}
+
 // Node 1 of three, with a real state that has both tokens and the large value "big".
 struct Rig : WriteRig {
     explicit Rig(const WriteQueueLimits& limits = {}, std::size_t log_bytes_max = SIZE_MAX)
@@ -376,10 +380,8 @@ TEST_CASE(
     rig.round();
     REQUIRE(rig.queue.queued() > 10);
 
-    NodeState late;
-    late.unplanned_bytes = 100 * megabyte;
     for (int i = 0; i < 3; ++i) {
-        rig.admission.start_turn(rig.time_ns, late, {});
+        rig.admission.start_turn(rig.time_ns, short_disk(), {}, 48 * megabyte);
         rig.queue.start_turn(rig.time_ns);
         rig.node.acknowledge_all();
     }
@@ -387,15 +389,14 @@ TEST_CASE(
     CHECK(rig.queue.queued() >= 10);
 }
 
-TEST_CASE(
-    "write fairness: renewals get new parts of a follower's log only if its disk is unmeasured") {
+TEST_CASE("write fairness: a follower's disk holds back only what stores anything") {
     Rig rig;
     v1::LogRoom room;
     room.set_bytes_max(80'000);
-    SUBCASE("unmeasured") {
-        room.set_is_unmeasured(true);
+    SUBCASE("its disk") {
+        room.set_is_of_disk(true);
     }
-    SUBCASE("full") {}
+    SUBCASE("its memory") {}
     std::string remove;
     fsm::encode_delete("missing", 0, remove);
     const auto round = [&] {
@@ -403,41 +404,47 @@ TEST_CASE(
         rig.round();
     };
     round();
+    const auto put = rig.ask(light, set_of("a", 20'000));
     for (int i = 0; i < 150; ++i) {
         rig.ask(heavy, remove);
     }
-    for (int i = 0; i < 150; ++i) {  // until the first part is used up
+    for (int i = 0; i < 150; ++i) {
         round();
     }
-    const std::size_t held = rig.queue.queued();
-    REQUIRE(held > 0);
-    rig.time_ns += Admission::period_ns;
-    round();
-    CHECK((rig.queue.queued() < held) == room.is_unmeasured());
+    CHECK_FALSE(rig.is_applied(put));
+    CHECK((rig.queue.queued() == 1) == room.is_of_disk());
 }
 
-TEST_CASE("write fairness: a follower calls its disk unmeasured only while space may be left") {
+TEST_CASE("write fairness: a follower reports the last segment that its log may use") {
     Rig rig;
     rig.node.follow(rig.node.node.core().term() + 1);
-    NodeState late;
-    late.unplanned_bytes = megabyte;
-    late.disk_plan.log_growth_bytes_max = 10 * megabyte;
-    for (const std::size_t log_growth_bytes : {megabyte, 10 * megabyte}) {
-        rig.time_ns += Admission::report_ns;
-        rig.node.transport.notes.clear();
-        rig.admission.start_turn(rig.time_ns, late, {}, log_growth_bytes);
-        const v1::LogRoom& room = rig.node.transport.notes.at(0).note.log_room();
-        CHECK(room.is_unmeasured() == (log_growth_bytes == megabyte));
-    }
+    rig.node.transport.notes.clear();
+    rig.admission.start_turn(rig.time_ns, short_disk(), {}, 32 * megabyte);
+    CHECK(rig.node.transport.notes.empty());
+    rig.admission.start_turn(rig.time_ns, short_disk(), {}, 40 * megabyte);
+    const v1::LogRoom& room = rig.node.transport.notes.at(0).note.log_room();
+    CHECK(room.is_of_disk());
+    CHECK(room.free_bytes() == 8 * megabyte);
+}
+
+TEST_CASE("write fairness: a log far beyond its disk space takes entries only for a new term") {
+    Rig rig;
+    const auto is_full_at = [&](std::uint64_t bytes) {
+        rig.admission.start_turn(rig.time_ns, short_disk(), {}, bytes);
+        return rig.admission.is_log_full();
+    };
+    CHECK_FALSE(is_full_at(70 * megabyte));  // the limit has fallen
+    CHECK_FALSE(is_full_at(80 * megabyte));
+    CHECK(is_full_at(90 * megabyte));
+    rig.node.follow(rig.node.node.core().term() + 1);
+    CHECK_FALSE(is_full_at(90 * megabyte));
 }
 
 TEST_CASE("write fairness: each time that pacing begins, waiting deletes pass the puts") {
     Rig rig({.work_max = 256});
-    NodeState late;
-    late.unplanned_bytes = 100 * megabyte;
     const auto paced_rounds = [&] {
         for (int i = 0; i < 3; ++i) {
-            rig.admission.start_turn(rig.time_ns, late, {});
+            rig.admission.start_turn(rig.time_ns, short_disk(), {}, 48 * megabyte);
             rig.queue.start_turn(rig.time_ns);
             rig.node.acknowledge_all();
         }

@@ -68,7 +68,7 @@ struct Rig {
     }
     void turn() {
         procedures.set_time(now);
-        service.turn(now, true, {.is_short = is_disk_short});
+        service.turn(now, true, {.is_short = is_disk_short, .free_bytes = free_disk_bytes});
         procedures.turn(now);
     }
     // What the node heard goes to the service; turns and jobs until there are none.
@@ -152,6 +152,7 @@ struct Rig {
     StoreState state;
     bool turn_wanted = false;
     bool is_disk_short = false;
+    std::uint64_t free_disk_bytes = UINT64_MAX;
     int installs = 0;
     std::string load_error;
     std::int64_t now = 1000 * ms;
