@@ -262,6 +262,7 @@ etcd_method_sources = files(
 # what both front ends need: listeners, TLS, reading HTTP requests, WebSockets
 connection_sources = files(
   'connections/beast_source.cc',
+  'connections/client_protobuf.cc',
   'connections/client_socket.cc',
   'connections/connection.cc',
   'connections/connection_limits.cc',

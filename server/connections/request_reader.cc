@@ -109,7 +109,7 @@ bool RequestReader::take_arrived_body() {
     return !head_.chunked && head_.content_length.value_or(0) <= body_bytes_max_ && take_body();
 }
 
-Awaitable<bool> RequestReader::read_body() {
+Awaitable<bool> RequestReader::read_body(std::size_t allowed_bytes) {
     if (head_.content_length.value_or(0) > body_bytes_max_) {
         co_return refuse(body_too_large(head_.request, gateway_, body_bytes_max_));
     }
@@ -117,7 +117,8 @@ Awaitable<bool> RequestReader::read_body() {
     head_input_ = std::move(input_);
     input_.commit(net::buffer_copy(input_.prepare(rest.size()), net::buffer(rest)));
     if (head_.chunked) {
-        chunks_.emplace(body_bytes_max_);
+        chunked_bytes_max_ = std::min(body_bytes_max_, allowed_bytes);
+        chunks_.emplace(chunked_bytes_max_);
     }
     bool is_open = true;
     if (head_.expect_continue && rest.empty()) {
@@ -143,7 +144,7 @@ Awaitable<bool> RequestReader::read_body() {
     }
     stage_ = Stage::none;
     connection_.clear_deadline();
-    co_return is_open && !refusal_;
+    co_return is_open && !refusal_ && !exceeds_allowance_;
 }
 
 bool RequestReader::take_body() {
@@ -159,7 +160,9 @@ bool RequestReader::take_body() {
     std::size_t used = 0;
     const ChunkedBody::Status status = chunks_->put(received(), used);
     input_.consume(used);
-    if (status == ChunkedBody::Status::too_large) {
+    if (status == ChunkedBody::Status::too_large && chunked_bytes_max_ < body_bytes_max_) {
+        exceeds_allowance_ = true;
+    } else if (status == ChunkedBody::Status::too_large) {
         refuse(body_too_large(head_.request, gateway_, body_bytes_max_));
     } else if (status == ChunkedBody::Status::malformed) {
         refuse(server::refusal(400, "The chunked body is invalid."));
@@ -178,7 +181,7 @@ std::size_t RequestReader::memory_wanted() const {
     if (arrived < std::max(small_buffer_bytes_max, body_charge_.bytes())) {
         return 0;
     }
-    return std::min<std::size_t>(chunks_ ? body_bytes_max_ : *head_.content_length,
+    return std::min<std::size_t>(chunks_ ? chunked_bytes_max_ : *head_.content_length,
                                  std::max(growth * arrived, first_step_bytes));
 }
 

@@ -28,7 +28,9 @@ class RequestReader {
     // These set the body of head().request. The first is true if there is none, or if all of it
     // came with the head; otherwise the second reads it, after 100 Continue if the client asked.
     bool take_arrived_body();
-    Awaitable<bool> read_body();
+    // Chunks beyond `allowed_bytes` end the read without a refusal; see exceeds_allowance().
+    Awaitable<bool> read_body(std::size_t allowed_bytes = SIZE_MAX);
+    bool exceeds_allowance() const { return exceeds_allowance_; }
     // Waits until the node can work on the body, which is complete and large. If that fails, the
     // connection can go on.
     Awaitable<bool> wait_for_node();
@@ -95,6 +97,7 @@ class RequestReader {
     Connection& connection_;
     GatewayState& gateway_;
     std::size_t body_bytes_max_;
+    std::size_t chunked_bytes_max_ = 0;  // of the body that is being read
     boost::beast::flat_buffer input_;
     boost::beast::flat_buffer head_input_;  // keeps the head in its place while the body arrives
     std::size_t used_bytes_ = 0;            // of input_, by this request
@@ -106,6 +109,7 @@ class RequestReader {
     bool is_first_ = true;
     bool has_skipped_line_ = false;
     bool has_expired_ = false;
+    bool exceeds_allowance_ = false;
     TimePoint stage_began_{};
     std::size_t stage_bytes_ = 0;  // received since then
 

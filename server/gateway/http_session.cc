@@ -24,6 +24,7 @@ namespace {
 
 // The kernel sends one buffer faster than two.
 constexpr std::size_t copied_body_bytes_max = 1024;
+constexpr std::size_t sign_in_bytes_max = 4096;
 
 ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
     using Purpose = ExcessConnections::Purpose;
@@ -161,10 +162,11 @@ Task HttpSession::respond(std::optional<HttpResponse>& response) {
         }
     }
     const std::optional<Problem> surplus = take_slot(context_, purpose_of(request));
-    bool is_whole = !surplus && may_send_body(request);
+    const std::optional<std::size_t> allowed_bytes = allowed_body_bytes(request);
+    bool is_whole = !surplus && allowed_bytes;
     if (is_whole && !reader_.take_arrived_body()) {
-        is_whole = co_await reader_.read_body();
-        if (!is_whole && !reader_.refusal()) {
+        is_whole = co_await reader_.read_body(*allowed_bytes);
+        if (!is_whole && !reader_.refusal() && !reader_.exceeds_allowance()) {
             co_return;
         }
     }
@@ -227,6 +229,11 @@ Awaitable<HttpResponse> HttpSession::refuse_body(ApiRequest& request) {
         co_return HttpResponse(*reader_.refusal());
     }
     request.is_write = request.route == nullptr || !request.route->only_reads;
+    if (request.kind() == RouteKind::sign_in) {
+        co_return Problem{Reason::body_too_large, "The body of a sign-in can have at most " +
+                                                      std::to_string(sign_in_bytes_max) +
+                                                      " bytes."};
+    }
     if (needs_confirmation(request)) {
         std::optional<Problem> problem = co_await request.service.confirm(context_);
         if (problem || context_.caller.is_admitted()) {
@@ -253,14 +260,20 @@ Awaitable<std::optional<HttpResponse>> HttpSession::wait_for_node(const ApiReque
 }
 
 // Strangers can't make this node read large bodies.
-bool HttpSession::may_send_body(const ApiRequest& request) const {
-    constexpr std::size_t sign_in_bytes_max = 4096;
+std::optional<std::size_t> HttpSession::allowed_body_bytes(const ApiRequest& request) const {
     const RequestHead& head = reader_.head();
-    const bool may_be_new = context_.caller.needs_confirmation() && !head.chunked &&
-                            head.content_length.value_or(0) <= Worker::small_request_bytes_max;
-    const bool is_sign_in = request.kind() == RouteKind::sign_in && !head.chunked &&
-                            head.content_length.value_or(0) <= sign_in_bytes_max;
-    return !head.has_body() || context_.caller.is_admitted() || may_be_new || is_sign_in;
+    if (!head.has_body() || context_.caller.is_admitted()) {
+        return SIZE_MAX;
+    }
+    std::size_t bytes = 0;  // chunks can also be an empty body
+    if (request.kind() == RouteKind::sign_in) {
+        bytes = sign_in_bytes_max;
+    } else if (context_.caller.needs_confirmation()) {  // its token may be new
+        bytes = Worker::small_request_bytes_max;
+    } else if (request.route != nullptr && !request.route->is_public) {
+        return std::nullopt;
+    }
+    return head.content_length.value_or(0) <= bytes ? std::optional(bytes) : std::nullopt;
 }
 
 // Notices that the client of a long poll or a waiting write has disconnected, since nothing is read
@@ -313,9 +326,7 @@ void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
     const bool is_cluster_change =
         request.is_write && request.kind() == RouteKind::cluster && context_.caller.is_admitted();
     log(request.http, context_, is_cluster_change, now_ns - received_ns, response);
-    if ((response.status == 503 || response.status == 504) && is_event_source(request.http)) {
-        make_retry_later(response, reader_.head().minor_version > 0);
-    }
+    keep_event_source(reader_.head(), response);
     response.close = response.close || !reader_.head().keep_alive || gateway_->is_draining();
 }
 

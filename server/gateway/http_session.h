@@ -34,7 +34,8 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
     Task respond(std::optional<HttpResponse>& response);
     // check_request(), which needn't check the same host again.
     std::optional<HttpResponse> check(ApiRequest& request);
-    bool may_send_body(const ApiRequest& request) const;
+    // None: the node doesn't begin to read the body.
+    std::optional<std::size_t> allowed_body_bytes(const ApiRequest& request) const;
     Awaitable<HttpResponse> refuse_body(ApiRequest& request);
     // For room to work on a large body, and for the cluster's word on an unknown token. Returns the
     // response if the request can't go on.

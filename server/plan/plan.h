@@ -84,7 +84,8 @@ struct Copy {
 
 // Makes a folder have these values. The empty prefix is the whole store.
 struct Sync {
-    using Values = std::map<std::string, Value, std::less<>>;  // by their whole names
+    // By their names without the prefix, which would multiply the memory of a request.
+    using Values = std::map<std::string, Value, std::less<>>;
 
     std::string prefix;
     std::shared_ptr<const Values> values;  // never null

@@ -500,6 +500,15 @@ std::optional<Problem> check_steps(const PlanCall& call) {
     return std::nullopt;
 }
 
+// Returns the memory of the request's entries. The front end counts their texts with the body.
+std::size_t entry_bytes_of(const Request& request) {
+    constexpr std::size_t name_bytes = 64;
+    constexpr std::size_t value_bytes = 144;
+    const auto* const sync = std::get_if<Sync>(&request.action);
+    return (request.names ? name_bytes * request.names->size() : 0) +
+           (sync != nullptr ? value_bytes * sync->values->size() : 0);
+}
+
 Awaitable<Result<PlanResult>> serve(server::Service& service, server::Context& context,
                                     PlanCall& call) {
     const server::Guard& guard = call.guard;
@@ -548,6 +557,12 @@ Awaitable<Result<PlanResult>> call_plan(server::Service& service, server::Contex
     problem = problem ? problem : check_steps(call);
     problem = problem ? problem : server::check_idempotency_key(call.guard);
     problem = problem ? problem : server::check_comment(call.guard.comment);
+    // It doesn't wait for the memory, because it would hold the entries meanwhile.
+    server::Charge entries(server::Use::request, service.open_account(context));
+    if (const std::size_t bytes = entry_bytes_of(call.request);
+        !problem && bytes > server::small_buffer_bytes_max && !entries.try_set(bytes)) {
+        problem = server::passing(Reason::overloaded, server::too_much_buffered);
+    }
     if (problem) {
         co_return std::move(*problem);
     }

@@ -23,6 +23,9 @@ class SyncPlanner {
     // Takes the next name of either side. Returns an item without a name at the end.
     Procedure<Result<Item>> take_next();
     Procedure<Result<Item>> take_single();
+    // These two take a whole name.
+    Sync::Values::const_iterator find_wanted(std::string_view name) const;
+    Sync::Values::const_iterator first_wanted_after(std::string_view name) const;
     Procedure<Result<bool>> lacks_lease(const Value& wanted);
     void add_item(Item item, bool has_no_lease);
 
@@ -31,14 +34,26 @@ class SyncPlanner {
     PageBuilder& page_;
     const std::string& after_ = page_.request().after;
     ValueCursor stored_{planning_.reads, {sync_.prefix, after_, planning_.index}};
-    Sync::Values::const_iterator wanted_ = sync_.values->upper_bound(after_);
+    Sync::Values::const_iterator wanted_ = first_wanted_after(after_);
     const Sync::Values::const_iterator end_ =
-        sync_.until.empty() ? sync_.values->end() : sync_.values->upper_bound(sync_.until);
+        sync_.until.empty() ? sync_.values->end() : first_wanted_after(sync_.until);
     // A token may have rights only for the names that it sends.
     const bool lists_folder_ = sync_.prunes || planning_.reads.may_read_under(sync_.prefix);
     std::optional<std::string> last_rest_;
     LeaseLookup lease_lookup_{planning_.reads};
 };
+
+Sync::Values::const_iterator SyncPlanner::find_wanted(std::string_view name) const {
+    return name.starts_with(sync_.prefix) ? sync_.values->find(name.substr(sync_.prefix.size()))
+                                          : sync_.values->end();
+}
+
+Sync::Values::const_iterator SyncPlanner::first_wanted_after(std::string_view name) const {
+    if (name.starts_with(sync_.prefix)) {
+        return sync_.values->upper_bound(name.substr(sync_.prefix.size()));
+    }
+    return name < sync_.prefix ? sync_.values->begin() : sync_.values->end();
+}
 
 Procedure<std::optional<Problem>> SyncPlanner::run() {
     ValueCursor leases(planning_.reads, {.prefix = sync_.prefix, .only_leases = true});
@@ -99,9 +114,10 @@ Procedure<Result<Item>> SyncPlanner::take_next() {
     if (!has_wanted && !rest) {
         co_return Item();
     }
-    std::string first = rest ? sync_.prefix + std::string(*rest) : wanted_->first;
-    first = has_wanted ? std::min(first, wanted_->first) : first;
-    const std::string& last = sync_.prunes ? sync_.until : std::prev(end_)->first;
+    std::string wanted_name = has_wanted ? sync_.prefix + wanted_->first : "";
+    std::string first = rest ? sync_.prefix + std::string(*rest) : wanted_name;
+    first = has_wanted ? std::min(first, wanted_name) : first;
+    const std::string last = sync_.prunes ? sync_.until : sync_.prefix + std::prev(end_)->first;
     if (!last.empty() && first > last) {
         co_return Item();
     }
@@ -109,12 +125,12 @@ Procedure<Result<Item>> SyncPlanner::take_next() {
         co_return std::move(*problem);
     }
     Item item;
-    if (!stored_.is_at_end() && (!has_wanted || stored_.name() <= wanted_->first)) {
+    if (!stored_.is_at_end() && (!has_wanted || stored_.name() <= wanted_name)) {
         item.name = stored_.name();
         item.now = stored_.take();
     }
-    if (has_wanted && (!item.now || item.name == wanted_->first)) {
-        item.name = wanted_->first;
+    if (has_wanted && (!item.now || item.name == wanted_name)) {
+        item.name = std::move(wanted_name);
         item.wanted = wanted_++->second;
     }
     if (page_.request().names && !item.name.empty()) {
@@ -124,7 +140,8 @@ Procedure<Result<Item>> SyncPlanner::take_next() {
 }
 
 Procedure<Result<Item>> SyncPlanner::take_single() {
-    const auto& [name, wanted] = *wanted_++;
+    const auto& [rest, wanted] = *wanted_++;
+    const std::string name = sync_.prefix + rest;
     Item item{name, std::nullopt, wanted};
     if (!fsm::is_storable_name(name)) {
         co_return item;
@@ -145,12 +162,12 @@ Procedure<Result<Item>> SyncPlanner::take_single() {
 
 Procedure<Result<bool>> SyncPlanner::lacks_lease(const Value& wanted) {
     const std::string_view name = *wanted.lease;
-    const auto own = sync_.values->find(name);
+    const auto own = find_wanted(name);
     const bool is_selected = page_.request().selects(name);
     if (own != sync_.values->end() && is_selected && !has_expired(own->second, planning_.now_ns) &&
         fsm::is_storable_name(name) && !fsm::is_reserved(name)) {
         const Result<std::optional<Value>> now =
-            co_await planning_.reads.get(own->first, planning_.index);
+            co_await planning_.reads.get(std::string(name), planning_.index);
         if (!now) {
             co_return now.error();
         }

@@ -90,6 +90,7 @@ std::optional<std::string> standby_response(std::span<char> received, const Stan
     }
     response.add_lines("Cairn-Index: 0\r\nCairn-Node: ", presence.node_id, "\r\nCairn-Leader: 0");
     add_cors_headers(head.request, {options.allowed_origins}, response);
+    keep_event_source(head, response);
     std::string bytes = last_response_bytes(std::move(response));
     if (head.request.method == "HEAD") {
         bytes.resize(bytes.find("\r\n\r\n") + 4);

@@ -40,7 +40,7 @@ if get_option('b_sanitize') == 'none'
     endif
   endforeach
   fuzz_server_sources = (
-    base_sources + budget_sources + fuzz_service_sources + connection_sources + gateway_sources
+    base_sources + budget_sources + fuzz_service_sources + plan_sources + connection_sources + gateway_sources
     + files(
       '../../raft/base/private_file.cc',
       '../../raft/peers/asio_source.cc',
@@ -143,6 +143,7 @@ if get_option('b_sanitize') == 'none'
   )
 
   fuzz_targets = {
+    'body_fuzz': [fuzz_server, fuzz_fsm],
     'document_fuzz': [fuzz_documents, fuzz_fsm],
     'etcd_fuzz': [fuzz_etcd, fuzz_server, fuzz_fsm],
     'etcd_snapshot_fuzz': [fuzz_etcd_snapshot, fuzz_fsm],

@@ -315,8 +315,11 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
 CheckedJson parse_json_body(std::string_view body, std::size_t values_max, ValuePlace place) {
     JsonReader reader(values_max, place);
     // The parser ignores everything after a NUL.
-    if (body.contains('\0')) {
+    if (const std::size_t nul = body.find('\0'); nul != std::string_view::npos) {
         reader.result.fault = "is not valid JSON: it contains a NUL byte";
+        reader.result.fault += nul < 4 ? "; if it is UTF-16, send UTF-8 instead" : "";
+    } else if (body.empty()) {
+        reader.result.fault = "is empty";
     } else {
         nlohmann::json::sax_parse(body.begin(), body.end(), &reader);
     }
@@ -345,6 +348,8 @@ void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> name
 }
 
 bool parse_protobuf_json(std::string_view text, google::protobuf::Message& message) {
+    constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";  // parse_json_body() skips it too
+    text.remove_prefix(text.starts_with(byte_order_mark) ? byte_order_mark.size() : 0);
     return google::protobuf::util::JsonStringToMessage({text.data(), text.size()}, &message).ok();
 }
 

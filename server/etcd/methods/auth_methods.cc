@@ -123,7 +123,7 @@ AuthChange auth_change_of(const etcdserverpb::AuthRoleRevokePermissionRequest& r
 }
 
 // A valid Auth request is small, so larger ones are refused.
-Status parse_auth_request(std::string_view bytes, google::protobuf::MessageLite& request) {
+Status parse_auth_request(std::string_view bytes, google::protobuf::Message& request) {
     return parse(bytes, Worker::small_request_bytes_max, request);
 }
 

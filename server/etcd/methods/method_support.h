@@ -20,11 +20,11 @@ namespace cairn::server::etcd {
 Status status_for(const Problem& problem, const Caller& caller);
 
 // For any thread. Unknown fields are kept.
-Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::MessageLite& request);
+Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::Message& request);
 void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
 
 Awaitable<Status> parse_on_worker(Call& call, std::string_view bytes,
-                                  google::protobuf::MessageLite& request);
+                                  google::protobuf::Message& request);
 
 // Parses a Request, and passes it to `serve`.
 template <class Request, auto serve>

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <vector>
 
+#include "server/connections/client_protobuf.h"
 #include "server/etcd/methods/method_support.h"
 
 namespace cairn::server::etcd {
@@ -80,12 +81,15 @@ std::size_t request_bytes_max(const ServiceOptions& options) {
     return std::max(etcd_default_bytes, options.max_value_bytes) + 2 * fsm::any_name_bytes_max;
 }
 
-Status parse(std::string_view bytes, std::size_t bytes_max,
-             google::protobuf::MessageLite& request) {
+Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::Message& request) {
     if (bytes.size() > bytes_max) {
         return status_for({.reason = Reason::body_too_large});
     }
-    if (!request.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    const ProtobufFault fault = parse_client_protobuf(bytes, request);
+    if (fault == ProtobufFault::too_many_fields) {
+        return status_for({.reason = Reason::body_too_large});
+    }
+    if (fault == ProtobufFault::malformed) {
         return {GrpcCode::internal, "grpc: error unmarshalling request: it is no " +
                                         std::string(request.GetTypeName())};
     }
@@ -93,7 +97,7 @@ Status parse(std::string_view bytes, std::size_t bytes_max,
 }
 
 Awaitable<Status> parse_on_worker(Call& call, std::string_view bytes,
-                                  google::protobuf::MessageLite& request) {
+                                  google::protobuf::Message& request) {
     const std::size_t bytes_max = request_bytes_max(call.service.options());
     return call.service.worker().run(
         true, [bytes, bytes_max, &request] { return parse(bytes, bytes_max, request); });

@@ -8,6 +8,7 @@
 
 #include "fsm/command.h"
 #include "server/base/name_check.h"
+#include "server/connections/client_protobuf.h"
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 
@@ -16,8 +17,8 @@ namespace cairn::server {
 Result<AtomicValueInput> parse_input(std::string_view body, bool is_binary) {
     AtomicValueInput input;
     if (is_binary) {
-        if (!input.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
-            return invalid("The body is not a valid AtomicValueInput.");
+        if (const auto fault = parse_client_protobuf(body, input); fault != ProtobufFault::none) {
+            return invalid("The body " + protobuf_fault_text(fault, input) + ".");
         }
         input.DiscardUnknownFields();
         return input;

@@ -173,7 +173,7 @@ plan::Sync take_sync(PlanMembers& members) {
         const bool is_map = object.is_object() || object == nlohmann::json::array();
         members.require(is_map || object.is_null(), '"' + key + "\" must be an object.");
         if (is_map) {
-            members.keep(take_sync_values(object, prefix.value_or(""), key != "values", *values));
+            members.keep(take_sync_values(object, key != "values", *values));
             has_values = true;
         }
     }

@@ -7,6 +7,7 @@
 #include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/base/reason_phrase.h"
+#include "server/connections/client_protobuf.h"
 #include "server/connections/http/http_problem.h"
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
@@ -77,9 +78,10 @@ std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::Client
 // Sets the message or the error.
 void decode_client_message(std::string_view bytes, StreamEncoding encoding, ParsedMessage& parsed) {
     if (encoding == StreamEncoding::protobuf) {
-        if (!parsed.message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-            parsed.message.Clear();
-            parsed.error = invalid("The message is not a valid ClientMessage.");
+        if (const auto fault = parse_client_protobuf(bytes, parsed.message);
+            fault != ProtobufFault::none) {
+            parsed.error =
+                invalid("The message " + protobuf_fault_text(fault, parsed.message) + ".");
         }
         parsed.message.DiscardUnknownFields();
         if (parsed.message.has_txn()) {

@@ -53,8 +53,8 @@ Result<plan::Value> value_of_setting(nlohmann::json& member) {
 
 }  // namespace
 
-std::optional<Problem> take_sync_values(nlohmann::json& object, const std::string& prefix,
-                                        bool has_base64_names, plan::Sync::Values& values) {
+std::optional<Problem> take_sync_values(nlohmann::json& object, bool has_base64_names,
+                                        plan::Sync::Values& values) {
     for (const auto& [key, member] : object.items()) {
         std::string rest = has_base64_names ? "" : key;
         if (has_base64_names && !decode_base64(key, rest)) {
@@ -69,7 +69,7 @@ std::optional<Problem> take_sync_values(nlohmann::json& object, const std::strin
                            value.error().reason);
         }
         member = nullptr;
-        if (!values.emplace(prefix + rest, std::move(*value)).second) {
+        if (!values.emplace(rest, std::move(*value)).second) {
             return invalid("The body has the value " + shown(rest) + " more than once.");
         }
     }

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <optional>
-#include <string>
 
 #include <nlohmann/json_fwd.hpp>
 
@@ -12,8 +11,8 @@
 namespace cairn::server {
 
 // Moves the members of `object`, which parse_json_body() has read with ValuePlace::settings, into
-// `values`. Their names get the prefix.
-std::optional<Problem> take_sync_values(nlohmann::json& object, const std::string& prefix,
-                                        bool has_base64_names, plan::Sync::Values& values);
+// `values`.
+std::optional<Problem> take_sync_values(nlohmann::json& object, bool has_base64_names,
+                                        plan::Sync::Values& values);
 
 }  // namespace cairn::server

@@ -139,6 +139,9 @@ Awaitable<HttpResponse> get_recent_metrics(ApiRequest& request) {
 
 Result<TransferLeadership> parse_transfer(const ApiRequest& request) {
     const auto [json, fault, id] = parse_json_body(request.http.body);
+    if (!fault.empty()) {
+        return invalid("The body " + fault + ".");
+    }
     if (json.size() != 1 || !json.contains("id") || id.value_or(0) == 0) {
         return invalid("The body must be {\"id\":N}, with the id of the next leader.");
     }

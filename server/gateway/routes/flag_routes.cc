@@ -96,9 +96,6 @@ template <auto make_query>
 Awaitable<HttpResponse> evaluate_flags(ApiRequest& request) {
     request.is_read = true;
     request.parameters.read.consistency = Consistency::local;
-    if (!request.has_json_body() && request.http.count("Content-Type") > 0) {
-        co_return unsupported_media_type();
-    }
     if (!request.is_name_valid) {
         co_return flag_failure(request, {"GENERAL", "Write a % in the flag's key as %25."});
     }
@@ -134,7 +131,7 @@ Awaitable<HttpResponse> evaluate_flags(ApiRequest& request) {
 }  // namespace
 
 std::span<const Route> flag_routes() {
-    constexpr std::uint64_t inputs = Input::timeout | Input::body | Input::flag_config;
+    constexpr std::uint64_t inputs = Input::timeout | Input::json_body | Input::flag_config;
     static constexpr Route routes[] = {
         {.path = "/ofrep/v1/evaluate/flags/{key}",
          .methods = "POST",

@@ -51,7 +51,10 @@ Result<FindChanges> parse_changes(const ApiRequest& request) {
 }
 
 Result<Moment> parse_forget(const ApiRequest& request) {
-    const nlohmann::json json = parse_json_body(request.http.body).document;
+    const auto [json, fault, id] = parse_json_body(request.http.body);
+    if (!fault.empty()) {
+        return invalid("The body " + fault + ".");
+    }
     std::optional<Moment> moment;
     if (json.is_object() && json.size() == 1 && json.contains("before")) {
         const nlohmann::json& before = json["before"];

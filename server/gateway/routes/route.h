@@ -103,11 +103,13 @@ struct ApiRequest {
     bool has_content_type(std::string_view type) const {
         return equal_ignoring_case(media_type(http.header("Content-Type")), type);
     }
-    // Whether the body is declared as JSON, or comes from a program with the default type of
-    // `curl -d`. A web page's form has that type too, but browsers send it with an Origin.
-    // The default type of fetch() counts with the methods that no form can use.
+    // Whether the body is declared as JSON, or has no type. Writes from other sites are refused by
+    // their Origin. But HTML that was injected into an allowed page can send a form, so a form's
+    // types count only where no form can have sent them: that of `curl -d` without an Origin, and
+    // that of fetch() with another method than POST.
     bool has_json_body() const {
-        return http.header("Content-Type") == json_type || has_content_type(json_type) ||
+        const std::string_view type = http.header("Content-Type");
+        return type == json_type || type.data() == nullptr || has_content_type(json_type) ||
                (has_content_type("text/plain") && http.method != "POST") ||
                (has_content_type("application/x-www-form-urlencoded") && http.count("Origin") == 0);
     }
@@ -182,6 +184,14 @@ inline std::optional<Problem> add_query_comment(const ApiRequest& request, Guard
         return invalid("The request has a comment in the body and in the query; use only one.");
     }
     return std::nullopt;
+}
+
+// For a body that isn't JSON, on a route that also takes protobuf.
+inline Problem with_protobuf_hint(const ApiRequest& request, Problem problem) {
+    if (request.http.count("Content-Type") == 0 && problem.detail.contains("not valid JSON")) {
+        problem.detail += " For protobuf, send Content-Type: application/x-protobuf.";
+    }
+    return problem;
 }
 
 // Returns 0 unless the text is 16 hexadecimal digits.

@@ -376,11 +376,18 @@ void set_refusal_status(const HttpRequest& request, HttpResponse& refusal) {
     }
 }
 
-bool is_event_source(const HttpRequest& request) {
+void keep_event_source(const RequestHead& head, HttpResponse& response) {
+    const HttpRequest& request = head.request;
+    if ((response.status != 503 && response.status != 504) ||
+        request.count("Cairn-Refusal-Status") > 0) {
+        return;
+    }
     const Route* const route =
         find_method(find_routes(split_target(request.target).first), request.method);
-    return route != nullptr && (route->inputs & Input::cursor) != 0 &&
-           transport_of(request) == StreamTransport::event_stream;
+    if (route != nullptr && (route->inputs & Input::cursor) != 0 &&
+        transport_of(request) == StreamTransport::event_stream) {
+        make_retry_later(response, head.minor_version > 0);
+    }
 }
 
 }  // namespace cairn::server

@@ -6,6 +6,7 @@
 #include <optional>
 #include <span>
 
+#include "server/connections/http/request_gate.h"
 #include "server/gateway/routes/route.h"
 
 namespace cairn::server {
@@ -29,7 +30,9 @@ bool is_refusal_by_sick_node(const Problem& problem, const NodeView& node);
 // repeat a write, so it can ask for 502 instead, with the header Cairn-Refusal-Status.
 void set_refusal_status(const HttpRequest& request, HttpResponse& refusal);
 
-// Whether it asks for a stream of server-sent events.
-bool is_event_source(const HttpRequest& request);
+// EventSource gives up after any status but 200. So this turns a passing refusal of server-sent
+// events into a stream that ends at once. A proxy that tries other nodes gets the refusal itself,
+// if it sends Cairn-Refusal-Status.
+void keep_event_source(const RequestHead& head, HttpResponse& response);
 
 }  // namespace cairn::server

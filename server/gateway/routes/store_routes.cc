@@ -151,7 +151,10 @@ Result<ConfirmBackups> parse_confirmation(const ApiRequest& request) {
     const char* const rule =
         "The body must be {\"ages_ms\":{FOUNDING_ID:N}}, with a whole number of milliseconds for "
         "each store.";
-    const nlohmann::json json = parse_json_body(request.http.body, 4 * fsm::stores_max).document;
+    const auto [json, fault, unused] = parse_json_body(request.http.body, 4 * fsm::stores_max);
+    if (!fault.empty()) {
+        return invalid("The body " + fault + ".");
+    }
     if (json.size() != 1 || !json.contains("ages_ms") || !json["ages_ms"].is_object()) {
         return invalid(rule);
     }

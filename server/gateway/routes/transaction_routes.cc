@@ -2,6 +2,7 @@
 
 #include "fsm/serialize.h"
 #include "fsm/transaction.h"
+#include "server/connections/client_protobuf.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/value_calls.h"
@@ -14,15 +15,16 @@ Result<Transact> parse_transaction(ApiRequest& request) {
     const std::string_view body = request.http.body;
     if (request.has_json_body()) {
         if (const auto error = parse_transaction_json(body, call)) {
-            return *error;
+            return with_protobuf_hint(request, *error);
         }
     } else if (!request.has_content_type(protobuf_type)) {
         return unsupported_media_type();
-    } else if (call.transaction.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
+    } else if (const auto fault = parse_client_protobuf(body, call.transaction);
+               fault == ProtobufFault::none) {
         call.transaction.DiscardUnknownFields();
         drop_excess_operations(call.transaction);
     } else {
-        return invalid("The body is not a valid Transaction.");
+        return invalid("The body " + protobuf_fault_text(fault, call.transaction) + ".");
     }
     if (auto problem = add_query_comment(request, call.guard)) {
         return std::move(*problem);

@@ -55,9 +55,12 @@ Awaitable<HttpResponse> get_issuers(ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> post_authenticate(ApiRequest& request) {
-    // The parser's own message could quote the password.
-    const nlohmann::json json =
-        request.has_large_body() ? nlohmann::json() : parse_json_body(request.http.body).document;
+    const CheckedJson body = request.has_large_body() ? CheckedJson{.fault = "is too long"}
+                                                      : parse_json_body(request.http.body);
+    if (!body.fault.empty()) {
+        co_return invalid("The body " + body.fault + ".");
+    }
+    const nlohmann::json& json = body.document;
     const auto has_text = [&json](const char* key) {
         return json.contains(key) && json.at(key).is_string();
     };

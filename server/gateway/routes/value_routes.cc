@@ -170,7 +170,7 @@ std::optional<Problem> add_conditions(const ApiRequest& request, Put& put) {
 
 Result<Put> parse_put(const ApiRequest& request) {
     Result<Put> put;
-    if (!request.has_json_body() && request.http.count("Content-Type") > 0) {
+    if (!request.has_json_body()) {
         put = unsupported_media_type(
             "Send the body as JSON with Content-Type: application/json, or send plain bytes to "
             "/v1/raw/NAME.");
@@ -314,7 +314,6 @@ HttpResponse output_response(const ApiRequest& request, const fsm::Output& outpu
 }
 
 Awaitable<HttpResponse> post_input(ApiRequest& request) {
-    // Required, because pages of other sites can send a POST without one.
     if (!request.has_content_type(protobuf_type) && !request.has_json_body()) {
         co_return unsupported_media_type(
             "Send an AtomicValueInput as application/json (protobuf's JSON mapping) or "
@@ -322,7 +321,7 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
     }
     Result<AtomicValueInput> input = co_await request.parse(parse_post);
     if (!input) {
-        co_return input.error();
+        co_return with_protobuf_hint(request, input.error());
     }
     request.is_read = input->has_get();
     request.is_write = !request.is_read;

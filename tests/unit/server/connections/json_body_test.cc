@@ -35,7 +35,7 @@ TEST_CASE("json body: what everybody reads alike passes") {
 }
 
 TEST_CASE("json body: what isn't JSON says where") {
-    CHECK(fault_of("") == "is not valid JSON in UTF-8 (at byte 1)");
+    CHECK(fault_of("") == "is empty");
     CHECK(fault_of(R"({"a":x})") == "is not valid JSON in UTF-8 (at byte 6)");
     for (const std::string& text : {R"({"a":1}x)"s, R"({"a":1)"s, R"({'a':1})"s, R"({a:1})"s,
                                     R"({"a":1,})"s, "\"\xff\""s, R"("\ud800")"s, "1e999"s}) {

@@ -114,7 +114,6 @@ TEST_CASE("members api: bodies that don't say who") {
 TEST_CASE("members api: media types, parameters, origins") {
     ApiHarness api;
     constexpr std::string_view body = R"({"id":4,"raft":"a:1"})";
-    CHECK(add(api, body, {}) == 415);
     CHECK(add(api, body, {{"Content-Type", "text/plain"}}) == 415);
     CHECK(add(api, body, {{"Content-Type", "application/jsonx"}}) == 415);
     CHECK(add(api, body, {{"Content-Type", "multipart/form-data"}}) == 415);

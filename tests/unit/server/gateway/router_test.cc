@@ -525,7 +525,8 @@ TEST_CASE("cluster: snapshots and leadership on request") {
         CAPTURE(body);
         CHECK(api.status("POST", "/v1/cluster/leader", json, body) == 400);
     }
-    CHECK(api.status("POST", "/v1/cluster/leader", {}, R"({"id":1})") == 415);
+    CHECK(api.status("POST", "/v1/cluster/leader", {{"Content-Type", "text/plain"}},
+                     R"({"id":1})") == 415);
     CHECK(api.status("POST", "/v1/cluster/leader",
                      {{"Content-Type", "application/json"}, {"Origin", "http://evil.example"}},
                      R"({"id":1})") == 403);

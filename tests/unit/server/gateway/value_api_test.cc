@@ -488,7 +488,6 @@ TEST_CASE("POST: what is refused") {
     CHECK(detail(R"({"watch":{}})").find("/v1/watch/a%20b") != std::string::npos);
     CHECK(detail(R"({"events":{}})").find("/v1/events/a%20b") != std::string::npos);
     constexpr std::string_view set = R"({"set":{"value":"aGk="}})";
-    CHECK(api.status("POST", "/v1/values/a", {}, set) == 415);
     CHECK(api.status("POST", "/v1/values/a", {{"Content-Type", "text/plain"}}, set) == 415);
     CHECK(api.status("POST", "/v1/values/a",
                      {{"Content-Type", "application/json"}, {"If-Match", "\"1\""}}, set) == 400);
