@@ -29,8 +29,21 @@ TokenId family_of(const Token& token) {
     return token.kind == Token::Kind::identity ? siphash({0, 0}, token.name) | 1U : token.parent;
 }
 
-std::string claim_key(std::string_view issuer, const Claim& claim) {
-    return std::string(issuer) + '\0' + claim.first + '\0' + claim.second;
+// With the lengths, no other texts give the same key, or the beginning of it.
+std::string key_part(std::string_view text) {
+    return std::to_string(text.size()).append(":").append(text);
+}
+
+std::string key_part(const Claim& claim) {
+    return key_part(claim.first) + key_part(claim.second);
+}
+
+std::string claims_key(const Token& token) {
+    std::string key = key_part(token.issuer);
+    for (const Claim& claim : token.claims) {
+        key += key_part(claim);
+    }
+    return key;
 }
 
 // Whether the token guarantees that an administrator can always sign in. Sessions and sign-ins
@@ -167,17 +180,26 @@ TokenId TokenTable::account_of(TokenId sender) const {
     return owner != 0 || trusts(sender) ? owner : sender;
 }
 
+// The sorted keys form a tree of claims. This follows only the branches that the identity has, so
+// tokens that share some claims with it cost nothing.
 std::vector<TokenId> TokenTable::matches_of(std::string_view issuer, const Claims& claims) const {
+    const auto has_longer_key = [this](const std::string& key) {
+        const auto* const next = by_claims_.lower_bound(std::pair(key + '\0', TokenId{0}));
+        return next != nullptr && next->first.starts_with(key);
+    };
     std::vector<TokenId> ids;
-    for (const Claim& claim : claims) {
-        for_each_with(by_first_claim_, claim_key(issuer, claim), [&](TokenId id) {
-            const Token& token = *find(id);
-            if (token.issuer == issuer && std::ranges::all_of(token.claims, [&](const Claim& each) {
-                    return claims.contains(each);
-                })) {
-                ids.push_back(id);
+    std::vector<std::pair<std::string, Claims::const_iterator>> branches;
+    branches.emplace_back(key_part(issuer), claims.begin());
+    while (!branches.empty()) {
+        const auto [key, rest] = std::move(branches.back());
+        branches.pop_back();
+        for (auto claim = rest; claim != claims.end(); ++claim) {
+            std::string longer = key + key_part(*claim);
+            for_each_with(by_claims_, longer, [&](TokenId id) { ids.push_back(id); });
+            if (has_longer_key(longer)) {
+                branches.emplace_back(std::move(longer), std::next(claim));
             }
-        });
+        }
     }
     std::ranges::sort(ids);
     return ids;
@@ -246,7 +268,7 @@ void TokenTable::insert(Token token) {
         children_.insert({family_of(token), token.index, id});
     }
     if (token.is_bound()) {
-        by_first_claim_.insert({claim_key(token.issuer, *token.claims.begin()), id});
+        by_claims_.insert({claims_key(token), id});
     }
     for (const TokenId match : token.matches) {
         identities_.insert({match, id});
@@ -272,7 +294,7 @@ void TokenTable::erase(TokenId id) {
         children_.erase(Child(family_of(token), token.index, id));
     }
     if (token.is_bound()) {
-        by_first_claim_.erase(std::pair(claim_key(token.issuer, *token.claims.begin()), id));
+        by_claims_.erase(std::pair(claims_key(token), id));
     }
     for (const TokenId match : token.matches) {
         identities_.erase(std::pair(match, id));

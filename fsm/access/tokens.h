@@ -229,8 +229,8 @@ class TokenTable {
 
     SharedSet<Entry, IdOf> tokens_;
     SharedSet<std::pair<std::string, TokenId>> by_certificate_;
-    SharedSet<std::pair<std::string, TokenId>> by_first_claim_;  // of bound tokens
-    SharedSet<std::pair<TokenId, TokenId>> identities_;          // by each of their matches
+    SharedSet<std::pair<std::string, TokenId>> by_claims_;  // bound tokens, by issuer and claims
+    SharedSet<std::pair<TokenId, TokenId>> identities_;     // by each of their matches
     SharedSet<Child> children_;  // also the identities, by a hash of their name
     SharedSet<std::pair<Index, TokenId>> children_by_age_;
     SharedSet<std::pair<std::int64_t, TokenId>> deadlines_;

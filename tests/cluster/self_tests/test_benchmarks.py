@@ -238,7 +238,7 @@ def test_transactions(directory):
 @benchmark
 def test_identities(directory):
     needs("wrk")
-    check_figures(run("identities", directory, "--rounds 2"), "cairn put", "cairn get")
+    check_figures(run("identities", directory, "--rounds 2"), "cairn put", "cairn get", "new token")
 
 
 @benchmark
