@@ -270,7 +270,8 @@ std::optional<std::size_t> HttpSession::allowed_body_bytes(const ApiRequest& req
         bytes = sign_in_bytes_max;
     } else if (context_.caller.needs_confirmation()) {  // its token may be new
         bytes = Worker::small_request_bytes_max;
-    } else if (request.route != nullptr && !request.route->is_public) {
+    } else if (request.http.method != "OPTIONS" &&
+               (request.route == nullptr || !request.route->is_public)) {
         return std::nullopt;
     }
     return head.content_length.value_or(0) <= bytes ? std::optional(bytes) : std::nullopt;

@@ -303,7 +303,7 @@ def test_limits_of_names_and_malformed_sign_ins(etcd_cluster):
     for name, password in (("n" * 257, "p"), ("root", "p" * 1000), ("\1" * 256, "\1" * 72), ("", "")):
         stores.expect(anyone.request("POST", "/v1/authenticate", {"name": name, "password": password}), 401,
                       "invalid_password")
-    stores.expect(anyone.request("POST", "/v1/authenticate", {"name": "root", "password": "p" * 10_000}), 401)
+    stores.expect(anyone.request("POST", "/v1/authenticate", {"name": "root", "password": "p" * 10_000}), 413)
 
 
 def test_a_user_has_at_most_1000_permissions(make_cluster):
