@@ -157,6 +157,7 @@ void Replica::start(std::shared_ptr<SomeRead> read) {
 }
 
 void Replica::start(AskedPointer<Write> write) {
+    write->query.facts = fsm::facts_of(write->query.command);
     if (write->query.only_reads) {
         reads_.submit(write);
     } else if (write->query.wait_ms != 0) {
@@ -166,7 +167,7 @@ void Replica::start(AskedPointer<Write> write) {
                                 .kind = fsm::Output::Kind::tokens};
         answer(write);
     } else {
-        if (fsm::changes_tokens(write->query.command)) {
+        if (write->query.facts.changes_tokens) {
             write->served.now_utc_ns = reads_.now_utc_ns();
         }
         writes_.submit(std::move(write), steady_ns_);
@@ -175,7 +176,7 @@ void Replica::start(AskedPointer<Write> write) {
 
 // Whatever the tenants hold, the cluster's administrators must be able to sign in.
 bool Replica::has_memory_for(const Write& write) const {
-    return !fsm::grows_tokens(write.command) || !summary().tokens()->is_of_store() ||
+    return !write.facts.grows_tokens || !summary().tokens()->is_of_store() ||
            is_fair_share(reported_.token_bytes, host_.used.token_bytes, 0, options_.token_bytes_max,
                          3);
 }

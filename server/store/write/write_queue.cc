@@ -53,11 +53,8 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
 
 // A transaction of etcd stays behind the puts, even if it has none itself. The Lock service sends
 // one to be sure that an earlier put has ended; see Contender::resolve_doubt().
-bool waits_with_puts(std::string_view command) {
-    v1::Command parsed;
-    return fsm::needs_room(command) ||
-           !parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) ||
-           parsed.etcd().has_txn();
+bool waits_with_puts(const fsm::CommandFacts& facts) {
+    return facts.needs_room || facts.is_etcd_txn;
 }
 
 }  // namespace
@@ -110,6 +107,7 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
     write.origin_id = request.id();
     write.of_peer = std::make_unique<Write>();
     write.of_peer->command = std::move(*request.mutable_command());
+    write.of_peer->facts = fsm::facts_of(write.of_peer->command);
     write.held_since_ns = now_ns;
     write.deadline_ns = now_ns + request.timeout_ms() * ns_per_ms;
     if (on_peers_write) {
@@ -120,20 +118,20 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
 }
 
 void WriteQueue::admit(Pending write) {
-    const std::size_t bytes = write.bytes().size();
-    write.writer = {owner_of(write.bytes()), limits_.is_large(bytes)};
+    const fsm::CommandFacts& facts = write.facts();
+    const std::size_t bytes = facts.bytes + facts.memory_bytes();
+    write.writer = {owner_of(facts), limits_.is_large(facts.bytes)};
     if (!admission_.admit_queued(write.writer, bytes, write.ticket) &&
-        (waits_with_puts(write.bytes()) ||
-         !admission_.admit_extra(write.writer, bytes, write.ticket))) {
+        (waits_with_puts(facts) || !admission_.admit_extra(write.writer, bytes, write.ticket))) {
         finish(write, Failure::overloaded);
         return;
     }
     queued_.push_back(std::move(write));
 }
 
-fsm::TokenId WriteQueue::owner_of(std::string_view command) {
+fsm::TokenId WriteQueue::owner_of(const fsm::CommandFacts& facts) {
     const fsm::TokenId sender =
-        state_.summary().tokens()->requires_credentials() ? fsm::sender_of(command) : 0;
+        state_.summary().tokens()->requires_credentials() ? facts.sender : 0;
     if (sender != 0 && sender != last_owner_.first) {
         last_owner_ = {sender, state_.summary().tokens()->account_of(sender)};
     }
@@ -208,10 +206,10 @@ void WriteQueue::choose_proposals(bool disk_full) {
     std::erase_if(starting_, [&](Pending& write) {
         // While nobody waits, there is no turn to wait for.
         if (waiting_.empty() && !disk_full &&
-            takes_turn(write, admission_.cost_of(write.writer.owner, write.bytes()))) {
+            takes_turn(write, admission_.cost_of(write.writer.owner, write.facts()))) {
             return false;
         }
-        const Line line{write.writer, write.origin, is_paced && !waits_with_puts(write.bytes())};
+        const Line line{write.writer, write.origin, is_paced && !waits_with_puts(write.facts())};
         waiting_.push(line, std::move(write));
         return true;
     });
@@ -219,11 +217,11 @@ void WriteQueue::choose_proposals(bool disk_full) {
         if (disk_full) {  // also a delete, which frees nothing until a snapshot fits
             admission_.count_blocked_write();
         }
-        if (disk_full && fsm::needs_room(write.bytes())) {
+        if (disk_full && write.facts().needs_room) {
             finish(write, Failure::disk_full);
             return true;
         }
-        const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.bytes());
+        const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.facts());
         if (cost.writer.is_large && !line.writer.is_large) {
             waiting_.push({cost.writer, line.origin, line.passes_puts}, std::move(write));
             return true;
@@ -240,7 +238,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
 void WriteQueue::split_lines() {
     std::vector<Pending> passing;
     waiting_.erase_if([&passing](Pending& write) {
-        if (waits_with_puts(write.bytes())) {
+        if (waits_with_puts(write.facts())) {
             return false;
         }
         passing.push_back(std::move(write));
@@ -254,11 +252,11 @@ void WriteQueue::split_lines() {
 
 bool WriteQueue::takes_turn(Pending& write, const Admission::Cost& cost) {
     if (!replies_.has_room(write.origin, write.writer.owner, cost.returned_bytes) ||
-        !admission_.admits(cost, write.bytes())) {
+        !admission_.admits(cost, write.facts())) {
         return false;
     }
     const raft::Index index = node_.core().log().last_index() + 1 + payloads_.size();
-    write.ticket = admission_.take(cost, write.bytes(), index);
+    write.ticket = admission_.take(cost, write.query(), index);
     // From here on the command isn't needed again: it is proposed or refused.
     payloads_.push_back(payload_of(write));
     return true;
@@ -291,10 +289,11 @@ void WriteQueue::propose_chosen() {
 // query.
 raft::Payload WriteQueue::payload_of(Pending& write) {
     constexpr std::size_t copied_bytes_max = 4096;
-    if (write.bytes().size() <= copied_bytes_max) {
-        return raft::Payload::copy_of(write.bytes());
+    std::string& command = write.query().command;
+    if (command.size() <= copied_bytes_max) {
+        return raft::Payload::copy_of(command);
     }
-    return raft::Payload::taken_from(std::move(write.bytes()));
+    return raft::Payload::taken_from(std::move(command));
 }
 
 void WriteQueue::forward_queued() {
@@ -343,7 +342,7 @@ std::span<WriteQueue::Pending> WriteQueue::first_batch_of(std::span<Pending> wri
 
 // Moves the writes to forwarded_ if the connection takes them.
 bool WriteQueue::send_forwards(std::span<Pending> writes, raft::NodeId leader) {
-    if (!transport_.has_room(leader, writes.front().bytes().size())) {
+    if (!transport_.has_room(leader, writes.front().facts().bytes)) {
         return false;
     }
     note_.Clear();
@@ -351,7 +350,7 @@ bool WriteQueue::send_forwards(std::span<Pending> writes, raft::NodeId leader) {
     for (const Pending& write : writes) {
         v1::ForwardRequest& request = *note_.add_forward_requests();
         request.set_id(++id);
-        request.set_command(write.bytes());
+        request.set_command(write.query().command);
         request.set_request_id(write.asked->query.request_id);
         request.set_trace_id(write.asked->query.trace_id);
         const std::int64_t left_ms = (write.deadline_ns - now_ns_) / ns_per_ms;

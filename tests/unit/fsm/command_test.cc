@@ -12,6 +12,7 @@
 #include <google/protobuf/duration.pb.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/command_facts.h"
 
 namespace {
 
@@ -436,26 +437,26 @@ TEST_CASE("command: the seed's outputs") {
 TEST_CASE("scenario 7: deletes, reads and clock commands need no room; nothing else goes for one") {
     std::string command;
     fsm::encode_delete("a/b", 7, command);
-    CHECK_FALSE(fsm::needs_room(command));
+    CHECK_FALSE(fsm::facts_of(command).needs_room);
     command.clear();
     fsm::encode_delete(std::string(512, 'n'), ~fsm::Index{0}, command,
                        {std::string(255, 'k'), ~std::uint64_t{0}});
-    CHECK_FALSE(fsm::needs_room(command));
+    CHECK_FALSE(fsm::facts_of(command).needs_room);
     command.clear();
     fsm::encode_clock(-5, command);
-    CHECK_FALSE(fsm::needs_room(command));
+    CHECK_FALSE(fsm::facts_of(command).needs_room);
     seed::AtomicValueInput get;
     get.mutable_get();
     command.clear();
     fsm::encode_input("a", get.SerializeAsString(), command);
-    CHECK_FALSE(fsm::needs_room(command));
+    CHECK_FALSE(fsm::facts_of(command).needs_room);
 
     command.clear();
     fsm::encode_set("a", "", std::nullopt, true, command);
-    CHECK(fsm::needs_room(command));
+    CHECK(fsm::facts_of(command).needs_room);
     command.clear();
     fsm::encode_update("a", "x", 5, 0, command);
-    CHECK(fsm::needs_room(command));
+    CHECK(fsm::facts_of(command).needs_room);
     // The last input of several is what counts when it is applied, and so it is here.
     seed::AtomicValueInput set;
     set.mutable_set()->set_value("x");
@@ -463,14 +464,14 @@ TEST_CASE("scenario 7: deletes, reads and clock commands need no room; nothing e
     remove.mutable_delete_();
     command.clear();
     fsm::encode_input("a", remove.SerializeAsString() + set.SerializeAsString(), command);
-    CHECK(fsm::needs_room(command));
+    CHECK(fsm::facts_of(command).needs_room);
     // A delete that carries a load in fields that nobody knows: number 99, so many bytes.
     command.clear();
     fsm::encode_input(
         "a", remove.SerializeAsString() + "\x9a\x06\x80\x70" + std::string(14'336, 'p'), command);
     CHECK(wire::Command().ParseFromString(command));
-    CHECK(fsm::needs_room(command));
+    CHECK(fsm::facts_of(command).needs_room);
     for (const char* other : {"", "garbage", "\x0a"}) {
-        CHECK(fsm::needs_room(other));
+        CHECK(fsm::facts_of(other).needs_room);
     }
 }
