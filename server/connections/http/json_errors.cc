@@ -104,15 +104,6 @@ bool is_valid_scalar(const nlohmann::json& member, const FieldDescriptor& field)
     return !member.is_structured() && parse_protobuf_json(object.dump(), *message);
 }
 
-const FieldDescriptor* find_field(const MessageType& type, const std::string& name) {
-    for (int i = 0; i < type.field_count(); ++i) {
-        if (type.field(i)->name() == name || type.field(i)->json_name() == name) {
-            return type.field(i);
-        }
-    }
-    return nullptr;
-}
-
 std::optional<std::string> find_message_error(const nlohmann::json& object, const MessageType& type,
                                               UnknownMembers unknown);
 
@@ -155,7 +146,7 @@ std::optional<std::string> find_message_error(const nlohmann::json& object, cons
                                               UnknownMembers unknown) {
     std::map<const google::protobuf::OneofDescriptor*, std::string> chosen;
     for (const auto& [name, member] : object.items()) {
-        const FieldDescriptor* const field = find_field(type, name);
+        const FieldDescriptor* const field = field_named(type, name);
         if (field == nullptr && unknown == UnknownMembers::refused) {
             return "The member " + shown(name) + " is unknown; " +
                    (type.field_count() == 0 ? "send {}." : "use " + member_names_text(type) + ".");
@@ -175,6 +166,15 @@ std::optional<std::string> find_message_error(const nlohmann::json& object, cons
 }
 
 }  // namespace
+
+const FieldDescriptor* field_named(const MessageType& type, std::string_view name) {
+    for (int i = 0; i < type.field_count(); ++i) {
+        if (type.field(i)->name() == name || type.field(i)->json_name() == name) {
+            return type.field(i);
+        }
+    }
+    return nullptr;
+}
 
 std::string base64_member_error(std::string_view name, const nlohmann::json& member) {
     if (!member.is_string()) {

@@ -12,21 +12,32 @@
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/atomic_value.h"
+#include "server/gateway/formats/json_to_protobuf.h"
 #include "server/gateway/formats/plain_subscribe.h"
 #include "server/gateway/formats/socket_shorthands.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"
+#include "server/gateway/formats/write_members.h"
 #include "server/service/value_calls.h"
 
 namespace cairn::server {
 namespace {
 
-std::optional<Problem> decode_protobuf_json(std::string_view text, v1::ClientMessage& message) {
-    if (!parse_protobuf_json(text, message)) {
-        return invalid("The message is invalid: " +
-                       protobuf_json_error(text, *v1::ClientMessage::descriptor()));
+// Returns the first member that ClientMessage doesn't have.
+std::optional<std::string_view> find_foreign_member(const nlohmann::json& json) {
+    if (json.is_object()) {
+        for (const auto& [name, value] : json.get_ref<const nlohmann::json::object_t&>()) {
+            if (field_named(*v1::ClientMessage::descriptor(), name) == nullptr) {
+                return name;
+            }
+        }
     }
     return std::nullopt;
+}
+
+Problem mapping_problem(std::string_view text) {
+    return invalid("The message is invalid: " +
+                   protobuf_json_error(text, *v1::ClientMessage::descriptor()));
 }
 
 std::optional<Problem> decode_document(nlohmann::json& json, v1::ClientMessage& message) {
@@ -36,7 +47,16 @@ std::optional<Problem> decode_document(nlohmann::json& json, v1::ClientMessage& 
         (*subscribe)["cursor"].is_number_unsigned()) {
         (*subscribe)["cursor"] = (*subscribe)["cursor"].dump();
     }
-    return decode_protobuf_json(json.dump(), message);
+    message.Clear();
+    if (fill_from_json(json, message)) {
+        return std::nullopt;
+    }
+    if (const auto name = find_foreign_member(json)) {
+        const std::vector<std::string> requests = {"id",         "subscribe", "unsubscribe",
+                                                   "operations", "input",     "txn"};
+        return unknown_member("The message", *name, requests);
+    }
+    return mapping_problem(json.dump());
 }
 
 // Decodes a message that isn't a command.
@@ -54,15 +74,24 @@ std::optional<Problem> decode_other_message(nlohmann::json& json, v1::ClientMess
 // Decodes a message with "operations" as in POST /v1/txn. Its other members are those of any
 // message.
 std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::ClientMessage& message) {
-    nlohmann::json operations = std::move(json["operations"]);
-    json.erase("operations");
-    const Result<bool> omits_prev_values = take_omits_prev_values(json);
-    if (!omits_prev_values) {
-        return omits_prev_values.error();
+    // These two members aren't fields of ClientMessage.
+    nlohmann::json own = nlohmann::json::object();
+    for (const char* const name : {"operations", "prev_values"}) {
+        own[name] = std::move(json[name]);
+        json.erase(name);
     }
-    if (auto problem = decode_protobuf_json(json.dump(), message);
-        problem || operations.is_null()) {
+    WriteFields fields;
+    const MemberTable table = member_tables::socket_transaction;
+    if (auto problem = take_members(own, table, "The message", fields)) {
         return problem;
+    }
+    if (!fill_from_json(json, message)) {
+        const auto name = find_foreign_member(json);
+        return name ? unknown_member("The message", *name, table) : mapping_problem(json.dump());
+    }
+    nlohmann::json& operations = own["operations"];
+    if (operations.is_null()) {
+        return std::nullopt;
     }
     if (message.request_case() != v1::ClientMessage::REQUEST_NOT_SET ||
         !fsm::any_name(message).empty()) {
@@ -70,7 +99,7 @@ std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::Client
             "Beside \"operations\", the message can have only \"id\", \"timeout\", \"wait\", "
             "\"comment\", \"prev_values\" and \"idempotency_key\".");
     }
-    message.mutable_txn()->set_omits_prev_values(*omits_prev_values);
+    message.mutable_txn()->set_omits_prev_values(fields.omits_prev_values);
     return operations.is_array() ? take_operations(operations, *message.mutable_txn())
                                  : invalid("\"operations\" must be an array.");
 }
@@ -106,8 +135,8 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         parsed.error = decode_other_message(json, parsed.message);
     } else {
         json = nullptr;  // protobuf makes its own copy of a large value
-        parsed.error = decode_protobuf_json(bytes, parsed.message);
-        if (parsed.error) {
+        if (!parse_protobuf_json(bytes, parsed.message)) {
+            parsed.error = mapping_problem(bytes);
             parsed.error->detail += example_for(json);
         }
     }
