@@ -12,6 +12,7 @@ base_sources = files(
   'base/clock.cc',
   'base/duration.cc',
   'base/endpoint.cc',
+  'base/external_command.cc',
   'base/file_access.cc',
   'base/json_text.cc',
   'base/launcher.cc',
@@ -36,6 +37,12 @@ settings_sources = files(
   'settings/quantities.cc',
   'settings/settings_file.cc',
 )
+
+# files of settings: their readers and editors
+subdir('documents')
+
+# the commands that only speak with a cluster
+subdir('cli')
 
 # the changes on disk
 history_sources = files(
@@ -358,11 +365,8 @@ etcd_transport_sources = files(
 # continuous backups, with injected files, clock, cluster and remote
 subdir('backup')
 
-# what works on the data directory of a node that does not run
+# the commands that need a node's formats: for data directories, backups and moves
 subdir('tools')
-
-# the commands that speak with a cluster
-subdir('client')
 
 # the node put together, and main
 program_sources = files(
@@ -418,6 +422,7 @@ cold_exceptions = files(
   'base/backup_trailer.cc',
   'base/byte_size.cc',
   'base/endpoint.cc',
+  'base/external_command.cc',
   'base/file_access.cc',
   'base/launcher.cc',
   'base/machine.cc',
@@ -493,7 +498,7 @@ cold_exceptions = files(
 # These files of a cold folder run a node.
 hot_exceptions = files('program/allocator.cc', 'program/raft_thread.cc')
 
-hot_sources = hot_exceptions + backup_value_sources + tools_value_sources + client_value_sources
+hot_sources = hot_exceptions + backup_value_sources + tools_value_sources + documents_value_sources + cli_value_sources
 cold_sources = []
 foreach source : (
   base_sources + budget_sources + node_sources + observe_sources + identity_sources + service_sources + plan_sources
@@ -505,7 +510,7 @@ foreach source : (
     hot_sources += source
   endif
 endforeach
-foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
+foreach source : settings_sources + backup_sources + tools_sources + documents_sources + cli_sources + program_sources
   if source not in hot_exceptions
     cold_sources += source
   endif

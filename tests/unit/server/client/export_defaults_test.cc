@@ -6,8 +6,8 @@
 
 #include <doctest/doctest.h>
 
-#include "server/client/export/defaults.h"
-#include "server/client/terminal/failure.h"
+#include "server/cli/terminal/failure.h"
+#include "server/documents/editors/defaults.h"
 
 namespace cairn::client::exporting {
 namespace {
