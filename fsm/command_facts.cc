@@ -150,4 +150,10 @@ CommandFacts facts_of(std::string_view command) {
     return facts;
 }
 
+CommandFacts facts_of_reading(std::string_view command) {
+    const std::size_t count = for_each_operation_in(envelope_of(command).body.bytes,
+                                                    [](std::string_view /*operation*/) {});
+    return {.bytes = command.size(), .work = work_of_operations(count)};
+}
+
 }  // namespace cairn::fsm

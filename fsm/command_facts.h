@@ -52,5 +52,7 @@ struct CommandFacts {
 
 // Any bytes may come in. It copies no value.
 CommandFacts facts_of(std::string_view command);
+// For a transaction that is answered without the log. It sets only `bytes` and `work`.
+CommandFacts facts_of_reading(std::string_view command);
 
 }  // namespace cairn::fsm

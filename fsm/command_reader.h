@@ -42,8 +42,8 @@ inline Envelope envelope_of(std::string_view command) {
     while (!command.empty()) {
         const Field field = take_field(command);
         switch (field.number) {
-            case 0:
-                return envelope;
+            case 0:  // the rest is malformed
+                return {};
             case Command::kSenderFieldNumber:
                 envelope.sender = fixed64_of(field);
                 break;
@@ -77,19 +77,27 @@ inline int input_number_in(std::string_view value_command) {
     return number;
 }
 
-// Calls `use` with the footprint of each operation of a TransactionCommand. Returns their number.
+// Calls `use` with each serialized operation of a TransactionCommand. Returns their number.
 template <class Use>
-std::size_t for_each_footprint(std::string_view transaction_command, const Use& use) {
+std::size_t for_each_operation_in(std::string_view transaction_command, const Use& use) {
     using server::v1::Transaction;
     std::size_t count = 0;
     std::string_view rest = first_field(transaction_command).bytes;
     for (Field field = take_field(rest); field.number != 0; field = take_field(rest)) {
         if (field.number == Transaction::kOperationsFieldNumber) {
-            use(operations::footprint_of(field.bytes));
+            use(field.bytes);
             ++count;
         }
     }
     return count;
+}
+
+// The same with the footprint of each.
+template <class Use>
+std::size_t for_each_footprint(std::string_view transaction_command, const Use& use) {
+    return for_each_operation_in(transaction_command, [&use](std::string_view operation) {
+        use(operations::footprint_of(operation));
+    });
 }
 
 // The work that the operations of a large transaction take in any state: each is parsed and

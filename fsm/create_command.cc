@@ -31,7 +31,7 @@ std::optional<CreateCommand> read_create_set(std::string_view value_command) {
 
 std::optional<CreateCommand> read_create_transaction(std::string_view transaction_command) {
     using Message = server::v1::TransactionCommand;
-    // Only the first operation is read, because the Raft thread asks this of any applied command.
+    // Only the first operation is read, because the Raft thread calls this for any applied command.
     std::string_view rest = first_field(transaction_command).bytes;
     const operations::Footprint first = operations::footprint_of(take_field(rest).bytes);
     if (!rest.empty() || !first.only_creates) {

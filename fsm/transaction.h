@@ -97,10 +97,11 @@ bool only_reads(const server::v1::Transaction& transaction);
 std::vector<NameUse> uses_of(const server::v1::Transaction& transaction,
                              Version version = latest_version);
 
-// The names to which it gives a content. Views of the transaction.
+// Returns the names that the transaction stores, as views of it.
 std::vector<std::string_view> stored_names(const server::v1::Transaction& transaction);
 
-// Passes on what the audit log says about each step, such as "delete" and a name.
+// Calls `sink` for each step, with its name in the audit log, such as "delete", and its value's
+// name.
 using AuditSink = std::function<void(const char* operation, std::string_view name)>;
 void for_each_audited(const server::v1::Transaction& transaction, bool with_checks,
                       const AuditSink& sink);

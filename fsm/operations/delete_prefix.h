@@ -20,7 +20,7 @@ struct DeletePrefix {
         if (!is_storable_name(any_prefix(message))) {
             return "the prefix must have 1 to 4096 bytes";
         }
-        return position.is_alone ? "" : company_fault;
+        return position.is_alone ? "" : not_alone_fault;
     }
 
     Version version_needed() const {

@@ -87,7 +87,7 @@ concept IsOperation =
 inline constexpr std::string_view two_names_fault =
     "it has the name both as text and as bytes; send only one of them";
 inline constexpr std::string_view ttl_fault = "the ttl must be positive and at most 100 years";
-inline constexpr std::string_view company_fault = "it must be the only one";
+inline constexpr std::string_view not_alone_fault = "it must be the only one";
 
 // The following helpers are for a message with the fields `name` and `name_bytes`.
 

@@ -20,7 +20,7 @@ struct Touch {
         if (!ttl_ns_of(message.ttl())) {
             return ttl_fault;
         }
-        return position.is_alone ? "" : company_fault;
+        return position.is_alone ? "" : not_alone_fault;
     }
 
     Version version_needed() const { return version_for_name(message); }

@@ -30,7 +30,7 @@ std::string printable(std::string_view text);
 // printable() in double quotes, cut after `bytes_max` bytes of the text: for error messages.
 std::string in_quotes(std::string_view text, std::size_t bytes_max = 100);
 
-// The first few of them in_quotes(), for a message.
+// Returns the first ten paths in quotes, for a message.
 std::string listed_paths(const std::set<std::string>& paths);
 
 // 16 digits, as identifiers are shown.

@@ -15,7 +15,7 @@ namespace cairn::client {
 // this user can read. Throws Failure if that file fails.
 class Spool {
  public:
-    // If no such file can be created, it uses memory, and calls this once with a warning.
+    // A spool that can create no such file uses memory. The first one passes a warning to `warn`.
     static inline void (*warn)(const std::string& text) = nullptr;
 
     Spool() = default;

@@ -66,7 +66,8 @@ struct Write {
     // With wait_ms: it ends all waits with its key, and then makes one attempt out of turn. Its
     // result therefore holds for them all.
     bool gives_up = false;
-    // The replica reads these when the write arrives. They end when `command` changes.
+    // The replica reads these when the write arrives. They are views of `command`, and are
+    // invalid once it changes.
     fsm::CommandFacts facts = {};
 
     struct Answer {

@@ -157,7 +157,9 @@ void Replica::start(std::shared_ptr<SomeRead> read) {
 }
 
 void Replica::start(AskedPointer<Write> write) {
-    write->query.facts = fsm::facts_of(write->query.command);
+    const std::string_view command = write->query.command;
+    write->query.facts =
+        write->query.only_reads ? fsm::facts_of_reading(command) : fsm::facts_of(command);
     if (write->query.only_reads) {
         reads_.submit(write);
     } else if (write->query.wait_ms != 0) {

@@ -48,7 +48,8 @@ void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> name
 // Refuses a member that isn't one of `members`, with an error that lists them.
 std::optional<Problem> check_member(std::string_view name,
                                     std::initializer_list<std::string_view> members);
-// That error. It names the member that was probably meant. `subject` begins its sentence.
+// Returns the error for an unknown member, with the one that was probably meant. `subject` begins
+// its sentence.
 Problem unknown_member(std::string_view subject, std::string_view name,
                        const std::vector<std::string>& supported);
 

@@ -48,13 +48,6 @@ std::string alternatives_text(const std::vector<std::string>& names) {
     return text;
 }
 
-// The manual spells fields as their .proto files do, unless they have a name for JSON.
-std::string documented_name(const FieldDescriptor& field) {
-    return std::string(field.has_json_name() && field.json_name().ends_with("_base64")
-                           ? field.json_name()
-                           : field.name());
-}
-
 std::string member_names_text(const MessageType& type) {
     std::vector<std::string> names;
     names.reserve(static_cast<std::size_t>(type.field_count()));
@@ -166,6 +159,12 @@ std::optional<std::string> find_message_error(const nlohmann::json& object, cons
 }
 
 }  // namespace
+
+std::string documented_name(const FieldDescriptor& field) {
+    return std::string(field.has_json_name() && field.json_name().ends_with("_base64")
+                           ? field.json_name()
+                           : field.name());
+}
 
 const FieldDescriptor* field_named(const MessageType& type, std::string_view name) {
     for (int i = 0; i < type.field_count(); ++i) {

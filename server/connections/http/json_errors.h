@@ -17,6 +17,9 @@ class FieldDescriptor;
 
 namespace cairn::server {
 
+// The manual spells fields as their .proto files do, unless they have a name for JSON.
+std::string documented_name(const google::protobuf::FieldDescriptor& field);
+
 // Finds a field under either of its names in protobuf's JSON mapping. Null if there is none.
 const google::protobuf::FieldDescriptor* field_named(const google::protobuf::Descriptor& type,
                                                      std::string_view name);

@@ -35,6 +35,16 @@ std::optional<std::string_view> find_foreign_member(const nlohmann::json& json) 
     return std::nullopt;
 }
 
+// For a message without "operations", which can be any request.
+Problem foreign_member_problem(std::string_view name) {
+    const google::protobuf::Descriptor& type = *v1::ClientMessage::descriptor();
+    std::vector<std::string> supported = {"operations"};
+    for (int i = 0; i < type.field_count(); ++i) {
+        supported.push_back(documented_name(*type.field(i)));
+    }
+    return unknown_member("The message", name, supported);
+}
+
 Problem mapping_problem(std::string_view text) {
     return invalid("The message is invalid: " +
                    protobuf_json_error(text, *v1::ClientMessage::descriptor()));
@@ -51,12 +61,8 @@ std::optional<Problem> decode_document(nlohmann::json& json, v1::ClientMessage& 
     if (fill_from_json(json, message)) {
         return std::nullopt;
     }
-    if (const auto name = find_foreign_member(json)) {
-        const std::vector<std::string> requests = {"id",         "subscribe", "unsubscribe",
-                                                   "operations", "input",     "txn"};
-        return unknown_member("The message", *name, requests);
-    }
-    return mapping_problem(json.dump());
+    const auto name = find_foreign_member(json);
+    return name ? foreign_member_problem(*name) : mapping_problem(json.dump());
 }
 
 // Decodes a message that isn't a command.
@@ -133,6 +139,8 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         }
     } else if (json.contains("subscribe") || (!json.contains("input") && !json.contains("txn"))) {
         parsed.error = decode_other_message(json, parsed.message);
+    } else if (const auto name = find_foreign_member(json)) {
+        parsed.error = foreign_member_problem(*name);
     } else {
         json = nullptr;  // protobuf makes its own copy of a large value
         if (!parse_protobuf_json(bytes, parsed.message)) {

@@ -76,7 +76,8 @@ std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
         fault.empty() ? take_members(json, member_tables::put_body, "The body", fields)
                       : invalid("The body " + fault + ".");
     if (problem && (problem->reason == Reason::unknown_member ||
-                    (!json.contains("value") && !json.contains("value_base64")))) {
+                    (!json.contains("value") &&
+                     (!json.contains("value_base64") || json["value_base64"].is_null())))) {
         problem->detail += " To store the whole body as the value, send it to /v1/raw/NAME.";
     }
     result = std::move(fields.put);

@@ -17,7 +17,7 @@
 
 namespace cairn::server {
 
-// What the members of one object say. Each request takes from it what its table has.
+// The parsed members of one object. Those that its table lacks keep their defaults.
 struct WriteFields {
     Put put;  // also has the name, TTL, index and comment of other requests
     int value_count = 0;

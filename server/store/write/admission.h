@@ -95,8 +95,8 @@ class Admission {
     // ones of the turn do, or smaller ones could pass it forever.
     bool admits(const Cost& cost, const fsm::CommandFacts& facts);
     // The command becomes the entry at `index`, and holds the ticket until that is applied. This
-    // ends its facts. If the stores together have no capacity for it, it gets the mark of
-    // fsm::append_cluster_full().
+    // moves the facts out of `write`. If the stores together have no capacity for it, it gets the
+    // mark of fsm::append_cluster_full().
     [[nodiscard]] Ticket take(const Cost& cost, Write& write, raft::Index index);
 
     // How much this store's data may still grow if the cluster is full.

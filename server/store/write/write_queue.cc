@@ -119,7 +119,8 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
 
 void WriteQueue::admit(Pending write) {
     const fsm::CommandFacts& facts = write.facts();
-    const std::size_t bytes = facts.bytes + facts.memory_bytes();
+    // The facts of many short reads are larger than their command.
+    const std::size_t bytes = std::max(facts.bytes, facts.memory_bytes());
     write.writer = {owner_of(facts), limits_.is_large(facts.bytes)};
     if (!admission_.admit_queued(write.writer, bytes, write.ticket) &&
         (waits_with_puts(facts) || !admission_.admit_extra(write.writer, bytes, write.ticket))) {

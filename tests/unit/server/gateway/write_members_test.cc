@@ -77,6 +77,7 @@ TEST_CASE("write members: a misspelled one gets a hint") {
     CHECK(parse_patch_body(R"({"add":1,"coment":"why"})").error().detail.contains(hint));
     CHECK(transaction_error(R"({"operations":[],"coment":"why"})").contains(hint));
     CHECK(socket_error(R"({"id":1,"operations":[],"coment":"why"})").contains(hint));
+    CHECK(socket_error(R"({"id":1,"txn":{},"coment":"why"})").contains(hint));
     CHECK(socket_error(R"({"id":1,"operation":[]})").contains(R"(Did you mean "operations"?)"));
     CHECK_FALSE(put_error(R"({"value":"x","color":1})").contains("Did you mean"));
 }
