@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "server/cli/terminal/failure.h"
+#include "server/cli/values/listing.h"
 #include "server/documents/editors/defaults.h"
 
 namespace cairn::client::exporting {

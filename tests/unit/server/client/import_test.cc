@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 #include <unistd.h>
 
+#include "server/cli/import/input.h"
 #include "server/cli/import/plan.h"
 #include "server/cli/terminal/output.h"
 #include "server/documents/readers/decoding.h"
