@@ -93,11 +93,11 @@ Result<Patch> parse_patch_body(std::string_view body) {
         return invalid("The body " + fault + ".");
     }
     constexpr std::string_view forms = R"(The body must be {"ttl":"30s"} or {"add":1}.)";
+    if (!json.is_object()) {
+        return invalid(forms);
+    }
     WriteFields fields;
     if (auto problem = take_members(json, member_tables::patch_body, "The body", fields)) {
-        if (!json.contains("add") && !json.contains("ttl")) {
-            problem->detail.append(" ").append(forms);
-        }
         return std::move(*problem);
     }
     Put& put = fields.put;

@@ -97,7 +97,8 @@ def test_every_route_names_the_fault_of_a_broken_body(cluster, name):
             continue  # OFREP takes any context that names a targeting key
         for cause, broken in (("is empty", b""), ("not valid JSON", body[:-1]), ("not valid JSON", body + b"x"),
                               ("UTF-8", body[:-1] + b',"\xe4":1}'), ("UTF-16", body.decode().encode("utf-16")),
-                              ("UTF-16", body.decode().encode("utf-16-be")), ("more than once", body[:-1] + b"," + body[1:])):
+                              ("UTF-16", body.decode().encode("utf-16-be")),
+                              ("more than once", body[:-1] + b"," + body[1:])):
             status, _, detail = send(node, message(method, target, broken))
             if status != 400 or cause not in detail:
                 wrong.append((operation["operationId"], cause, status, detail))

@@ -13,7 +13,8 @@ PAGE = "https://app.example.com"
 def first_event(port, target, **headers):
     """Returns None if the stream only tells the browser to reconnect."""
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, 30 * harness.slowness)) as connection:
-        connection.request("GET", target, headers={"Accept": "text/event-stream", "Sec-Fetch-Site": "same-origin", **headers})
+        connection.request("GET", target,
+                           headers={"Accept": "text/event-stream", "Sec-Fetch-Site": "same-origin", **headers})
         response = connection.getresponse()
         assert (response.status, response.headers["Content-Type"]) == (200, "text/event-stream"), response.read()
         assert "Origin" not in headers or response.headers["Access-Control-Allow-Origin"] in ("*", PAGE)

@@ -1,5 +1,4 @@
 """Tests with the program of an earlier release, which `tests/run --upgrade REVISION` builds and names in OLD_CAIRN."""
-import contextlib
 import os
 import pathlib
 import random
