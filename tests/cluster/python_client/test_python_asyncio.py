@@ -362,20 +362,24 @@ async def test_closing_releases_hundreds_of_locks_and_waiters(cluster, name):
             await asyncio.Event().wait()
 
     async def slow_send(url, method, target, *rest):
-        async with one_at_a_time:  # the releases need more than their half second on any machine
-            await asyncio.sleep(0.002)
+        async with one_at_a_time:  # the releases need more than their time limit on any machine
+            await asyncio.sleep(0.002 * stretch)
         reply = await real_send(url, method, target, *rest)
         give_ups.extend([target] * ("wait=0s" in target))
         return reply
 
     held, give_ups, one_at_a_time, queue = [], [], asyncio.Lock(), Queue(cluster.leader().client(), name)
-    async with connect(cluster.nodes) as cairn:
-        holders = [asyncio.create_task(hold(f"{name}/{number}")) for number in range(250)]
-        waiters = [asyncio.create_task(hold(name)) for _ in range(150)]
-        await until(lambda: len(held) == 250 and queue.count() == 150, seconds=50)
-        real_send, cairn._io.send = cairn._io.send, slow_send
-        for task in holders:
-            task.cancel()
+    # A client stops cleaning up after a pause of half a second, which a busy machine can cause. So the times are longer.
+    stretch, tenure, nodes = 2 * harness.slowness, cairn_client._tenure, cairn_client._nodes
+    with (unittest.mock.patch.object(tenure, "_CLEANUP_SECONDS", stretch * tenure._CLEANUP_SECONDS),
+          unittest.mock.patch.object(nodes, "_CLOSING_SECONDS", stretch * nodes._CLOSING_SECONDS)):
+        async with connect(cluster.nodes) as cairn:
+            holders = [asyncio.create_task(hold(f"{name}/{number}")) for number in range(250)]
+            waiters = [asyncio.create_task(hold(name)) for _ in range(150)]
+            await until(lambda: len(held) == 250 and queue.count() == 150, seconds=50)
+            real_send, cairn._io.send = cairn._io.send, slow_send
+            for task in holders:
+                task.cancel()
     assert len(give_ups) >= 150, len(give_ups)
     await asyncio.gather(*holders, *waiters, return_exceptions=True)
     async with connect(cluster.nodes) as cairn:
