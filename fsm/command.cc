@@ -8,6 +8,8 @@
 #include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/access/user_command.h"
+#include "fsm/etcd/txn.h"
 #include "fsm/serialize.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
@@ -377,6 +379,51 @@ bool changes_tokens(std::string_view command) {
     constexpr char tokens_tag = server::v1::Command::kTokensFieldNumber << 3 | 2;
     constexpr char users_tag = server::v1::Command::kUsersFieldNumber << 3 | 2;
     return command.starts_with(tokens_tag) || command.starts_with(users_tag);
+}
+
+bool grows_tokens(std::string_view command) {
+    server::v1::Command parsed;
+    return changes_tokens(command) &&
+           parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&
+           (parsed.has_users()
+                ? grows_users(parsed.users())
+                : parsed.tokens().create_size() > 0 || parsed.tokens().update().grants_size() > 0);
+}
+
+bool needs_room(std::string_view command) {
+    // Enough to compare, delete and read the longest name, but not for much padding.
+    constexpr std::size_t plain_bytes_max = 3 * any_name_bytes_max + 1024 + comment_bytes_max;
+    server::v1::Command parsed;
+    if (command.size() > plain_bytes_max ||
+        !parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
+        return true;
+    }
+    if (parsed.has_tokens()) {
+        return std::any_of(parsed.tokens().create().begin(), parsed.tokens().create().end(),
+                           [](const server::v1::Token& token) {
+                               return token.kind() ==
+                                      static_cast<std::uint32_t>(Token::Kind::token);
+                           });
+    }
+    if (parsed.has_users()) {
+        return grows_users(parsed.users());
+    }
+    if (parsed.has_store()) {
+        return parsed.store().has_create();
+    }
+    if (parsed.has_etcd()) {
+        return parsed.etcd().has_grant_lease() || has_put(parsed.etcd().txn());
+    }
+    if (parsed.has_transaction()) {
+        return std::ranges::any_of(
+            parsed.transaction().transaction().operations(), [](const auto& operation) {
+                return operation.has_put() || operation.has_move() || operation.has_add();
+            });
+    }
+    const auto input = parsed.value().input().input_case();
+    return !parsed.has_clock() && !parsed.has_version() && !parsed.has_forget() &&
+           !parsed.has_freeze() && !parsed.has_evict() &&
+           input != seed::AtomicValueInput::kDelete && input != seed::AtomicValueInput::kGet;
 }
 
 std::optional<std::int64_t> ttl_ns_of(const google::protobuf::Duration& ttl) {

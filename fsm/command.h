@@ -64,12 +64,17 @@ void encode_input(std::string_view name, std::string_view input, std::string& ou
                   const Idempotency& idempotency = {});
 void encode_transaction(const server::v1::Transaction& transaction, std::string& out,
                         const Idempotency& idempotency = {});
+// False for reads, deletes, renewals, clock commands, revoked tokens and sign-ins of normal size,
+// which are accepted even if the disk is nearly full.
+bool needs_room(std::string_view command);
 
 // Whether it has an EtcdCommand, as protobuf writes it.
 bool is_etcd_command(std::string_view command);
 
-// Whether an entry creates or revokes access tokens, or changes users or roles.
+// Whether it creates or revokes access tokens, or changes users or roles.
 bool changes_tokens(std::string_view command);
+// Whether it is such a command, and makes the table take more memory.
+bool grows_tokens(std::string_view command);
 
 // `is_after_outage` counts only with an offset; see ClockStep in history.proto.
 void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out,

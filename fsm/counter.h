@@ -1,5 +1,5 @@
-// Counters: values that are a signed 64-bit integer in decimal. See operations/add.h. Since cluster
-// version 26. Plain functions, for any thread.
+// Counters: values that are a signed 64-bit integer in decimal. An add is a put whose content the
+// state machine works out. Since cluster version 26. Plain functions, for any thread.
 #pragma once
 
 #include <charconv>

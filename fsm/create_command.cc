@@ -2,12 +2,16 @@
 
 #include <algorithm>
 #include <charconv>
+#include <tuple>
+
+#include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
-#include "fsm/command_reader.h"
+#include "fsm/command_cost.h"
 #include "fsm/invariant.h"
 #include "fsm/transaction.h"
 #include "fsm/values/name_hash.h"
+#include "fsm/wire_format.h"
 
 namespace cairn::fsm {
 
@@ -16,8 +20,14 @@ namespace {
 // `Message` is a ValueCommand or a TransactionCommand.
 template <class Message>
 Idempotency idempotency_in(std::string_view message) {
-    return {find_field(message, Message::kIdempotencyKeyFieldNumber).bytes,
-            fixed64_of(find_field(message, Message::kIdempotencyFingerprintFieldNumber))};
+    Idempotency found{find_field(message, Message::kIdempotencyKeyFieldNumber).bytes};
+    const std::string_view bytes =
+        find_field(message, Message::kIdempotencyFingerprintFieldNumber).bytes;
+    if (bytes.size() == sizeof found.fingerprint) {
+        std::ignore = google::protobuf::io::CodedInputStream::ReadLittleEndian64FromArray(
+            reinterpret_cast<const std::uint8_t*>(bytes.data()), &found.fingerprint);
+    }
+    return found;
 }
 
 std::optional<CreateCommand> read_create_set(std::string_view value_command) {
@@ -31,13 +41,18 @@ std::optional<CreateCommand> read_create_set(std::string_view value_command) {
 
 std::optional<CreateCommand> read_create_transaction(std::string_view transaction_command) {
     using Message = server::v1::TransactionCommand;
-    // Only the first operation is read, because the Raft thread calls this for any applied command.
-    std::string_view rest = first_field(transaction_command).bytes;
-    const operations::Footprint first = operations::footprint_of(take_field(rest).bytes);
-    if (!rest.empty() || !first.only_creates) {
+    using Put = server::v1::TransactionOperation::Put;
+    std::string_view operations =
+        find_field(transaction_command, Message::kTransactionFieldNumber).bytes;
+    const Field put = first_field(take_field(operations).bytes);
+    if (!operations.empty() || put.number != server::v1::TransactionOperation::kPutFieldNumber ||
+        find_field(put.bytes, Put::kCreateFieldNumber).varint == 0) {
         return std::nullopt;
     }
-    return CreateCommand{.name = first.name,
+    const Field name_bytes = find_field(put.bytes, Put::kNameBytesFieldNumber);
+    return CreateCommand{.name = name_bytes.number != 0
+                                     ? name_bytes.bytes
+                                     : find_field(put.bytes, Put::kNameFieldNumber).bytes,
                          .idempotency = idempotency_in<Message>(transaction_command),
                          .is_transaction = true};
 }
@@ -64,15 +79,13 @@ void replace_with_failing_delete(const CreateCommand& create, server::v1::Comman
 
 std::optional<CreateCommand> read_create(std::string_view command) {
     using server::v1::Command;
-    const Envelope envelope = envelope_of(command);
-    std::optional<CreateCommand> create;
-    if (envelope.body.number == Command::kValueFieldNumber) {
-        create = read_create_set(envelope.body.bytes);
-    } else if (envelope.body.number == Command::kTransactionFieldNumber) {
-        create = read_create_transaction(envelope.body.bytes);
-    }
+    const Field set = find_field(command, Command::kValueFieldNumber);
+    std::optional<CreateCommand> create =
+        set.number != 0
+            ? read_create_set(set.bytes)
+            : read_create_transaction(find_field(command, Command::kTransactionFieldNumber).bytes);
     if (create) {
-        create->sender = envelope.sender;
+        create->sender = sender_of(command);
     }
     return create;
 }

@@ -18,8 +18,8 @@ namespace cairn::fsm {
 
 namespace {
 
-Write single_write(Output::Kind kind, const Write::Step& step) {
-    return {.kind = kind, .steps = {step}, .expires_first = step.name};
+Write single_write(Output::Kind kind, const Write::Operation& operation) {
+    return {.kind = kind, .operations = {operation}, .expires_first = operation.name};
 }
 
 // None if the command is invalid.
@@ -30,7 +30,7 @@ std::optional<Write> decode_single_write(const server::v1::ValueCommand& command
         const std::int64_t ttl_ns = ttl_ns_of(message.ttl()).value_or(0);
         Write write = single_write(
             kind, {Write::Action::put, command.name(), condition, ttl_ns, message.value()});
-        write.steps.front().marks = wanted_marks_of(command);
+        write.operations.front().marks = wanted_marks_of(command);
         write.breaks_limits = message.value().size() > value_bytes_max ||
                               (message.has_ttl() && ttl_ns == 0) ||
                               ttl_ns > std::numeric_limits<std::int64_t>::max() - time_ns;
@@ -53,7 +53,7 @@ std::optional<Write> decode_single_write(const server::v1::ValueCommand& command
     write.idempotency = {command.idempotency_key(), command.idempotency_fingerprint()};
     // Only a set can have this condition, and it must not be ignored.
     const bool is_misplaced = command.create_only() && !input.has_set();
-    if (write.steps.empty() || is_misplaced || !is_storable_name(command.name(), version) ||
+    if (write.operations.empty() || is_misplaced || !is_storable_name(command.name(), version) ||
         write.idempotency.key.size() > idempotency_key_bytes_max) {
         return std::nullopt;
     }

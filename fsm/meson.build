@@ -9,7 +9,6 @@ fsm_sources = files(
   'access/users.cc',
   'command.cc',
   'command_cost.cc',
-  'command_facts.cc',
   'create_command.cc',
   'etcd/commands.cc',
   'etcd/leases.cc',

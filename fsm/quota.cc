@@ -45,11 +45,11 @@ std::vector<const Grant*> StateMachine::Quota::limits_of(const Token* sender) co
         return limits;
     }
     std::set<TokenId> charged;
-    for (const Write::Step& step : write_.steps) {
+    for (const Write::Operation& operation : write_.operations) {
         const auto oldest = std::ranges::find_if(*sender->bound, [&](const auto& token) {
-            return token->allows({Access::write, step.name});
+            return token->allows({Access::write, operation.name});
         });
-        if (step.action == Write::Action::put && oldest != sender->bound->end() &&
+        if (operation.action == Write::Action::put && oldest != sender->bound->end() &&
             charged.insert((*oldest)->id).second) {
             add(**oldest);
         }
@@ -74,33 +74,33 @@ std::uint64_t StateMachine::Quota::free_bytes(std::string_view prefix,
 
 std::uint64_t StateMachine::Quota::added_bytes(std::string_view prefix) const {
     std::uint64_t added = 0;
-    for (const Write::Step& step : write_.steps) {
-        if (step.action == Write::Action::put && step.name.starts_with(prefix)) {
-            added += bytes_after(step);
+    for (const Write::Operation& operation : write_.operations) {
+        if (operation.action == Write::Action::put && operation.name.starts_with(prefix)) {
+            added += bytes_after(operation);
         }
     }
     return added;
 }
 
-std::string_view StateMachine::Quota::lease_after(const Write::Step& put) const {
+std::string_view StateMachine::Quota::lease_after(const Write::Operation& put) const {
     return put.keeps_expiry ? machine_.values_.find(put.name)->lease().or_empty() : put.lease;
 }
 
-std::uint64_t StateMachine::Quota::bytes_after(const Write::Step& put) const {
+std::uint64_t StateMachine::Quota::bytes_after(const Write::Operation& put) const {
     return value_overhead_bytes + put.name.size() + put.value.size() + lease_after(put).size() +
            comment_bytes_ + put.move.counted_bytes();
 }
 
 std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {
     NameSet removed;
-    for (const Write::Step& step : write_.steps) {
-        step.add_removed(removed);
+    for (const Write::Operation& operation : write_.operations) {
+        operation.add_removed(removed);
     }
     std::uint64_t bytes = 0;
     std::set<const Stored*> counted;
     const auto count = [&](const Stored* stored) {
         if (stored != nullptr && stored->name().starts_with(prefix) &&
-            (write_.steps.size() == 1 || counted.insert(stored).second)) {
+            (write_.operations.size() == 1 || counted.insert(stored).second)) {
             bytes += stored->data_bytes();
         }
     };
@@ -108,18 +108,18 @@ std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {
         count(machine_.values_.find(name));
         std::ranges::for_each(machine_.leases_.tied_to(name), count);
     };
-    for (const Write::Step& step : write_.steps) {
-        if (step.action == Write::Action::put) {
-            count(machine_.values_.find(step.name));
+    for (const Write::Operation& operation : write_.operations) {
+        if (operation.action == Write::Action::put) {
+            count(machine_.values_.find(operation.name));
             // A deletion of its lease comes later in the write, or the put would have failed.
-            const std::string_view lease = lease_after(step);
-            if (step.name.starts_with(prefix) && !lease.empty() && removed.contains(lease)) {
-                bytes += bytes_after(step);
+            const std::string_view lease = lease_after(operation);
+            if (operation.name.starts_with(prefix) && !lease.empty() && removed.contains(lease)) {
+                bytes += bytes_after(operation);
             }
-        } else if (step.action == Write::Action::remove) {
-            count_removed(step.name);
-        } else if (step.action == Write::Action::remove_range) {
-            for (RangeCursor cursor(machine_.values_, {step.name, step.range_end});
+        } else if (operation.action == Write::Action::remove) {
+            count_removed(operation.name);
+        } else if (operation.action == Write::Action::remove_range) {
+            for (RangeCursor cursor(machine_.values_, {operation.name, operation.range_end});
                  cursor.get() != nullptr; cursor.next()) {
                 count_removed(cursor.get()->name());
             }

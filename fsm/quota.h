@@ -1,7 +1,7 @@
 // Decides whether a write may grow the data: in the whole store (Limits::data_bytes_max), and under
 // the prefix of each grant of its sender that has max_bytes. Internal to the state machine.
 //
-// Only the sum of all steps counts. A write that doesn't grow what a limit covers always
+// Only the sum of all operations counts. A write that doesn't grow what a limit covers always
 // passes, also while that is beyond the limit.
 #pragma once
 
@@ -37,8 +37,8 @@ class StateMachine::Quota {
     bool fits(std::string_view prefix, std::uint64_t bytes_max) const;
     std::uint64_t free_bytes(std::string_view prefix, std::uint64_t bytes_max) const;
     std::uint64_t added_bytes(std::string_view prefix) const;
-    std::string_view lease_after(const Write::Step& put) const;
-    std::uint64_t bytes_after(const Write::Step& put) const;
+    std::string_view lease_after(const Write::Operation& put) const;
+    std::uint64_t bytes_after(const Write::Operation& put) const;
     // Of the values with this prefix that the write replaces, deletes, or ends with their lease.
     std::uint64_t freed_bytes(std::string_view prefix) const;
 

@@ -1,9 +1,7 @@
 // Transactions: several operations that apply at the same index, or not at all. Checks and decodes
-// their messages, and makes their outputs. The rules of each kind of operation are in its file in
-// fsm/operations. Plain functions, for any thread.
+// their messages, and makes their outputs. Plain functions, for any thread.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -83,12 +81,21 @@ void set_wanted_marks(WantedMarks marks, Message& message) {
     message.set_type(static_cast<server::v1::ValueType>(marks.type));
 }
 
+// The name or prefix of an operation, or the target of a move; empty if it has none.
+std::string_view operation_name(const server::v1::TransactionOperation& operation);
+
 // Why no state allows this transaction; empty: one may.
 std::string transaction_fault(const server::v1::Transaction& transaction,
                               int operations_max = transaction_operations_max);
 
 // The first cluster version that has all it uses.
 Version version_needed(const server::v1::Transaction& transaction);
+
+// Whether it has a move or an add. A put with `moved_from` is neither.
+bool has_computed_puts(const server::v1::Transaction& transaction);
+
+// Whether it ends with the check of a folder, which can't stand anywhere else.
+bool checks_folder(const server::v1::Transaction& transaction);
 
 // Whether it has only gets and checks: see read_transaction().
 bool only_reads(const server::v1::Transaction& transaction);
@@ -97,16 +104,7 @@ bool only_reads(const server::v1::Transaction& transaction);
 std::vector<NameUse> uses_of(const server::v1::Transaction& transaction,
                              Version version = latest_version);
 
-// Returns the names that the transaction stores, as views of it.
-std::vector<std::string_view> stored_names(const server::v1::Transaction& transaction);
-
-// Calls `sink` for each step, with its name in the audit log, such as "delete", and its value's
-// name.
-using AuditSink = std::function<void(const char* operation, std::string_view name)>;
-void for_each_audited(const server::v1::Transaction& transaction, bool with_checks,
-                      const AuditSink& sink);
-
-// None if the command is invalid in this cluster version. The write has views of the command.
+// None if the command is invalid in this cluster version.
 std::optional<Write> decode_transaction(const server::v1::TransactionCommand& command,
                                         Version version);
 

@@ -18,13 +18,13 @@ std::vector<NameUse> uses_of(const Write& write, Version version) {
     // A tie restricts what the owner of the lease can do with it.
     const Access to_lease = version >= strict_access_version ? Access::write : Access::read;
     std::vector<NameUse> uses;
-    for (const Write::Step& step : write.steps) {
-        const Access access = step.writes() ? Access::write : Access::read;
-        uses.push_back(step.action == Write::Action::remove_prefix
-                           ? NameUse::of_prefix(access, step.name)
-                           : NameUse{access, step.name});
-        if (!step.lease.empty()) {
-            uses.push_back({to_lease, step.lease});
+    for (const Write::Operation& operation : write.operations) {
+        const Access access = operation.writes() ? Access::write : Access::read;
+        uses.push_back(operation.action == Write::Action::remove_prefix
+                           ? NameUse::of_prefix(access, operation.name)
+                           : NameUse{access, operation.name});
+        if (!operation.lease.empty()) {
+            uses.push_back({to_lease, operation.lease});
         }
     }
     return uses;
@@ -49,14 +49,14 @@ Write::Outcome StateMachine::WriteEngine::read(const StateMachine& machine, cons
         return {.refusal = Status::invalid};
     }
     Write::Outcome outcome;
-    for (const Step& step : write.steps) {
-        std::optional<Value> found = machine.get(step.name);
+    for (const Operation& operation : write.operations) {
+        std::optional<Value> found = machine.get(operation.name);
         const Index index = found ? found->index : 0;
-        if (!step.condition.holds(index)) {
-            outcome.failures.push_back({outcome.results.size(), step.name, index});
+        if (!operation.condition.holds(index)) {
+            outcome.failures.push_back({outcome.results.size(), operation.name, index});
         }
         outcome.results.push_back(
-            {.found = step.action == Action::get ? std::move(found) : std::nullopt});
+            {.found = operation.action == Action::get ? std::move(found) : std::nullopt});
     }
     if (!outcome.failures.empty()) {
         outcome.results.clear();
@@ -72,15 +72,15 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResul
         machine_.find_for_command(write_.expires_first, events_);
     }
     count_new_ties();
-    for (const Step& step : write_.steps) {
-        check(step);
+    for (const Operation& operation : write_.operations) {
+        check(operation);
         if (write_.kind == Output::Kind::etcd && !outcome_.failures.empty()) {
             break;  // that API reports only the first
         }
-        if (&step != &write_.steps.back()) {
-            step.add_removed(removed_);
-            if (!new_ties_.empty() && step.writes() && new_ties_.contains(step.name)) {
-                lease_writes_[step.name] = &step;
+        if (&operation != &write_.operations.back()) {
+            operation.add_removed(removed_);
+            if (!new_ties_.empty() && operation.writes() && new_ties_.contains(operation.name)) {
+                lease_writes_[operation.name] = &operation;
             }
         }
     }
@@ -90,12 +90,12 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResul
                 .check(sender);
     }
     if (outcome_.failures.empty() && outcome_.refusal == Status::ok) {
-        outcome_.results.reserve(on_result ? 0 : write_.steps.size());
-        for (const Step& step : write_.steps) {
+        outcome_.results.reserve(on_result ? 0 : write_.operations.size());
+        for (const Operation& operation : write_.operations) {
             if (on_result) {
-                on_result(apply(step));
+                on_result(apply(operation));
             } else {
-                outcome_.results.push_back(apply(step));
+                outcome_.results.push_back(apply(operation));
             }
         }
     }
@@ -134,12 +134,12 @@ bool StateMachine::WriteEngine::may_return_too_much(const StateMachine& machine,
                                                     const Write& write) {
     std::size_t total = 0;
     std::size_t put_bytes_max = 0;
-    for (const Step& step : write.steps) {
-        if (step.action == Action::get || step.copies_previous) {
-            const Stored* const stored = machine.values_.find(step.name);
+    for (const Operation& operation : write.operations) {
+        if (operation.action == Action::get || operation.copies_previous) {
+            const Stored* const stored = machine.values_.find(operation.name);
             total += std::max(stored == nullptr ? 0 : stored->bytes().size(), put_bytes_max);
         }
-        put_bytes_max = std::max(put_bytes_max, step.value.size());
+        put_bytes_max = std::max(put_bytes_max, operation.value.size());
     }
     return total > returned_bytes_max;
 }
@@ -152,49 +152,50 @@ bool StateMachine::WriteEngine::returns_too_much(const StateMachine& machine, co
     std::size_t total = 0;
     std::size_t largest = 0;
     std::map<std::string_view, std::size_t> written_bytes;
-    for (const Step& step : write.steps) {
-        const bool is_get = step.action == Action::get;
+    for (const Operation& operation : write.operations) {
+        const bool is_get = operation.action == Action::get;
         const Stored* const stored =
-            is_get || step.copies_previous ? machine.find_readable(step.name) : nullptr;
+            is_get || operation.copies_previous ? machine.find_readable(operation.name) : nullptr;
         std::size_t bytes = stored == nullptr ? 0 : stored->bytes().size();
-        if (step.writes() && !is_estimate) {
-            written_bytes[step.name] = step.value.size();
-        } else if (const auto written = written_bytes.find(step.name);
+        if (operation.writes() && !is_estimate) {
+            written_bytes[operation.name] = operation.value.size();
+        } else if (const auto written = written_bytes.find(operation.name);
                    is_get && written != written_bytes.end()) {
             bytes = written->second;
         }
-        total += bytes + (is_estimate ? step.value.size() : 0);
+        total += bytes + (is_estimate ? operation.value.size() : 0);
         largest = std::max(largest, bytes);
     }
     return total > (is_estimate ? value_bytes_max : std::max(largest, returned_bytes_max));
 }
 
-void StateMachine::WriteEngine::check(const Step& step) {
-    if (!step.lease.empty()) {
-        check_lease(step);
-    } else if (step.keeps_expiry) {
-        check_kept_lease(step);
+void StateMachine::WriteEngine::check(const Operation& operation) {
+    if (!operation.lease.empty()) {
+        check_lease(operation);
+    } else if (operation.keeps_expiry) {
+        check_kept_lease(operation);
     }
-    if (step.action == Action::put && step.condition == Write::Condition() && !step.failure &&
-        machine_.leases_.ties().empty()) {
+    if (operation.action == Action::put && operation.condition == Write::Condition() &&
+        !operation.failure && machine_.leases_.ties().empty()) {
         return;  // nothing below can fail, so the name needn't be looked up
     }
-    const Index current = index_of(step.name);
-    if (step.permanent_count ? !is_folder_as_checked(step) : !step.condition.holds(current)) {
-        fail(step, step.name, Reason::condition);
-    } else if (step.failure) {
-        fail(step, step.name, *step.failure);
-    } else if (step.spares_lease &&
-               (machine_.leases_.ties().contains(step.name) ||
-                (step.action == Action::remove && new_ties_.contains(step.name)))) {
-        fail(step, step.name, Reason::is_lease);
-    } else if (deletes_too_many(step, current != 0)) {
-        fail(step, step.name, Reason::too_many);
+    const Index current = index_of(operation.name);
+    if (operation.permanent_count ? !is_folder_as_checked(operation)
+                                  : !operation.condition.holds(current)) {
+        fail(operation, operation.name, Reason::condition);
+    } else if (operation.failure) {
+        fail(operation, operation.name, *operation.failure);
+    } else if (operation.spares_lease &&
+               (machine_.leases_.ties().contains(operation.name) ||
+                (operation.action == Action::remove && new_ties_.contains(operation.name)))) {
+        fail(operation, operation.name, Reason::is_lease);
+    } else if (deletes_too_many(operation, current != 0)) {
+        fail(operation, operation.name, Reason::too_many);
     }
 }
 
 // Locks and heartbeats come and go, so only permanent values count.
-bool StateMachine::WriteEngine::is_folder_as_checked(const Step& check) const {
+bool StateMachine::WriteEngine::is_folder_as_checked(const Operation& check) const {
     std::uint64_t permanent_count = 0;
     std::size_t count = 0;
     for (auto next = machine_.values_.lower_bound(check.name);
@@ -210,17 +211,17 @@ bool StateMachine::WriteEngine::is_folder_as_checked(const Step& check) const {
 }
 
 void StateMachine::WriteEngine::count_new_ties() {
-    for (const Step& step : write_.steps) {
-        if (!step.lease.empty()) {
-            const Stored* const value = find(step.name);
-            const bool is_tied = value != nullptr && value->lease().or_empty() == step.lease;
-            new_ties_[step.lease] += is_tied ? 0 : 1;
+    for (const Operation& operation : write_.operations) {
+        if (!operation.lease.empty()) {
+            const Stored* const value = find(operation.name);
+            const bool is_tied = value != nullptr && value->lease().or_empty() == operation.lease;
+            new_ties_[operation.lease] += is_tied ? 0 : 1;
         }
     }
     // A value that moves away leaves its place to its target.
-    for (const Step& step : write_.steps) {
-        const bool moves = step.action == Action::remove && !step.move.to.empty();
-        if (const Stored* const value = moves ? find(step.name) : nullptr) {
+    for (const Operation& operation : write_.operations) {
+        const bool moves = operation.action == Action::remove && !operation.move.to.empty();
+        if (const Stored* const value = moves ? find(operation.name) : nullptr) {
             const auto ties = new_ties_.find(value->lease().or_empty());
             if (ties != new_ties_.end() && ties->second > 0) {
                 --ties->second;
@@ -229,14 +230,14 @@ void StateMachine::WriteEngine::count_new_ties() {
     }
 }
 
-// An earlier step can create the lease, except in etcd's transactions.
-void StateMachine::WriteEngine::check_lease(const Step& put) {
+// An earlier operation can create the lease, except in etcd's transactions.
+void StateMachine::WriteEngine::check_lease(const Operation& put) {
     const Stored* const lease = find(put.lease);
     bool exists = lease != nullptr;
     bool is_tied = exists && lease->lease() != nullptr;
     if (const auto written = lease_writes_.find(put.lease);
         written != lease_writes_.end() && write_.kind != Output::Kind::etcd) {
-        const Step& earlier = *written->second;
+        const Operation& earlier = *written->second;
         exists = earlier.action == Action::put;
         is_tied = earlier.keeps_expiry ? is_tied : !earlier.lease.empty();
     }
@@ -252,8 +253,8 @@ void StateMachine::WriteEngine::check_lease(const Step& put) {
     }
 }
 
-// If a step before deletes the lease, the value is gone and has no expiry to keep.
-void StateMachine::WriteEngine::check_kept_lease(const Step& put) {
+// If an operation before deletes the lease, the value is gone and has no expiry to keep.
+void StateMachine::WriteEngine::check_kept_lease(const Operation& put) {
     const Stored* const value = find(put.name);
     if (value == nullptr || !value->lease() || !removed_.contains(*value->lease())) {
         return;
@@ -262,15 +263,15 @@ void StateMachine::WriteEngine::check_kept_lease(const Step& put) {
     if (write_.kind != Output::Kind::etcd) {
         return fail(put, *value->lease(), Reason::no_lease);
     }
-    for (const Step& earlier : before(put)) {
+    for (const Operation& earlier : before(put)) {
         if (earlier.removes(*value->lease())) {
             fail(put, earlier.name, Reason::no_lease);
         }
     }
 }
 
-// Also counts the values that end with the names that the step deletes.
-bool StateMachine::WriteEngine::deletes_too_many(const Step& step, bool exists) {
+// Also counts the values that end with the names that the operation deletes.
+bool StateMachine::WriteEngine::deletes_too_many(const Operation& operation, bool exists) {
     const auto ends_too_many = [this](std::string_view name) {
         const auto tied = machine_.leases_.ties().find(name);
         if (tied == machine_.leases_.ties().end() || machine_.version_ < short_turns_version) {
@@ -281,44 +282,46 @@ bool StateMachine::WriteEngine::deletes_too_many(const Step& step, bool exists) 
         return ending_named_values_ > tied_values_max ||
                ending_values_ > etcd_keys_max(machine_.version_);
     };
-    if (step.action == Action::remove_prefix) {
-        const std::vector<std::string_view> names = names_with(step.name);
+    if (operation.action == Action::remove_prefix) {
+        const std::vector<std::string_view> names = names_with(operation.name);
         return names.size() > deleted_together_max || std::ranges::any_of(names, ends_too_many);
     }
     // A put first removes an overdue value of its name, which may be a lease.
-    const bool removes = step.action == Action::remove || (step.action == Action::put && !exists);
-    return removes && ends_too_many(step.name);
+    const bool removes =
+        operation.action == Action::remove || (operation.action == Action::put && !exists);
+    return removes && ends_too_many(operation.name);
 }
 
-void StateMachine::WriteEngine::fail(const Step& step, std::string_view name, Reason reason) {
-    outcome_.failures.push_back({before(step).size(), name, index_of(name), reason});
+void StateMachine::WriteEngine::fail(const Operation& operation, std::string_view name,
+                                     Reason reason) {
+    outcome_.failures.push_back({before(operation).size(), name, index_of(name), reason});
 }
 
 // ---- effects
 
-Write::Result StateMachine::WriteEngine::apply(const Step& step) {
-    if (step.move.empty()) {
-        return apply_without_move(step);
+Write::Result StateMachine::WriteEngine::apply(const Operation& operation) {
+    if (operation.move.empty()) {
+        return apply_without_move(operation);
     }
     const Attribution shared = machine_.attribution_;
-    machine_.attribution_ = shared.with(step.move);
-    Write::Result result = apply_without_move(step);
+    machine_.attribution_ = shared.with(operation.move);
+    Write::Result result = apply_without_move(operation);
     machine_.attribution_ = shared;
     return result;
 }
 
 // A value whose time is over gets the shortest TTL, and expires with the next entry.
-std::int64_t StateMachine::WriteEngine::deadline_of(const Step& step) const {
-    std::int64_t ttl_ns = step.ttl_ns;
-    if (step.expire_ns != 0) {
+std::int64_t StateMachine::WriteEngine::deadline_of(const Operation& operation) const {
+    std::int64_t ttl_ns = operation.ttl_ns;
+    if (operation.expire_ns != 0) {
         const std::int64_t now_ns = utc_of(machine_.time_ns_, machine_.utc_offset_ns_);
-        ttl_ns = std::clamp<std::int64_t>(step.expire_ns - now_ns, 1, ttl_ns_max);
+        ttl_ns = std::clamp<std::int64_t>(operation.expire_ns - now_ns, 1, ttl_ns_max);
     }
     const std::int64_t left_ns = std::numeric_limits<std::int64_t>::max() - machine_.time_ns_;
     return ttl_ns == 0 ? 0 : machine_.time_ns_ + std::min(ttl_ns, left_ns);
 }
 
-Marks StateMachine::WriteEngine::marks_of(const Step& put, const Value& value,
+Marks StateMachine::WriteEngine::marks_of(const Operation& put, const Value& value,
                                           const Value* replaced) const {
     if (machine_.version_ < marks_version) {
         return {};
@@ -338,46 +341,47 @@ Marks StateMachine::WriteEngine::marks_of(const Step& put, const Value& value,
     return {lock, put.marks.type};
 }
 
-Write::Result StateMachine::WriteEngine::apply_without_move(const Step& step) {
-    const std::int64_t deadline_ns = deadline_of(step);
-    switch (step.action) {
+Write::Result StateMachine::WriteEngine::apply_without_move(const Operation& operation) {
+    const std::int64_t deadline_ns = deadline_of(operation);
+    switch (operation.action) {
         case Action::get:
-            return {.found = machine_.get(step.name)};
+            return {.found = machine_.get(operation.name)};
         case Action::put:
-            return {.found = put(step, deadline_ns)};
+            return {.found = put(operation, deadline_ns)};
         case Action::touch: {
-            Stored& stored = *machine_.values_.find(step.name);
+            Stored& stored = *machine_.values_.find(operation.name);
             machine_.touch(stored, deadline_ns, events_);
             return {.found = stored.value()};
         }
         case Action::remove:
-            return {.found = remove(step.name)};
+            return {.found = remove(operation.name)};
         case Action::remove_prefix:
-            return {.deleted = remove_prefix(step.name)};
+            return {.deleted = remove_prefix(operation.name)};
         case Action::remove_range:
-            return {.deleted = remove_range({step.name, step.range_end})};
+            return {.deleted = remove_range({operation.name, operation.range_end})};
         case Action::check:
             break;
     }
     return {};
 }
 
-std::optional<Value> StateMachine::WriteEngine::put(const Step& step, std::int64_t deadline_ns) {
-    StoredValue value{{step.shared_value ? step.shared_value : Bytes(step.value),
-                       machine_.applied_index_, deadline_ns, Bytes::or_null(step.lease)}};
-    Stored* const found = find_to_change(step.name);
+std::optional<Value> StateMachine::WriteEngine::put(const Operation& operation,
+                                                    std::int64_t deadline_ns) {
+    StoredValue value{{operation.shared_value ? operation.shared_value : Bytes(operation.value),
+                       machine_.applied_index_, deadline_ns, Bytes::or_null(operation.lease)}};
+    Stored* const found = find_to_change(operation.name);
     if (found == nullptr) {
-        FSM_INVARIANT(!step.keeps_expiry);
-        value.marks = marks_of(step, value, nullptr);
-        machine_.create(step.name, std::move(value), events_);
+        FSM_INVARIANT(!operation.keeps_expiry);
+        value.marks = marks_of(operation, value, nullptr);
+        machine_.create(operation.name, std::move(value), events_);
         return std::nullopt;
     }
     Value previous = found->value();
-    if (step.keeps_expiry) {
+    if (operation.keeps_expiry) {
         value.deadline_ns = previous.deadline_ns;
         value.lease = previous.lease;
     }
-    value.marks = marks_of(step, value, &previous);
+    value.marks = marks_of(operation, value, &previous);
     machine_.replace(*found, std::move(value), events_);
     return previous;
 }

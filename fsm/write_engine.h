@@ -1,6 +1,5 @@
-// Carries out writes: all steps of one at the same index, or none. Single writes, transactions and
-// the writes of the etcd API are all decoded into such steps. Internal to the state machine, except
-// the limits.
+// Carries out writes: all operations of one at the same index, or none. Single writes and
+// transactions are both decoded into a Write. Internal to the state machine, except the limits.
 #pragma once
 
 #include <functional>
@@ -13,6 +12,7 @@
 
 #include "fsm/access/sender.h"
 #include "fsm/command.h"
+#include "fsm/counter.h"
 #include "fsm/state_machine.h"
 #include "fsm/values/name_range.h"
 
@@ -45,7 +45,7 @@ struct Write {
         friend bool operator==(const Condition&, const Condition&) = default;
     };
 
-    // Why a step fails. The numbers are those of TransactionFailure::Reason.
+    // Why an operation fails. The numbers are those of TransactionFailure::Reason.
     enum class Reason : std::uint8_t {
         condition,
         no_lease,
@@ -67,7 +67,7 @@ struct Write {
         remove_prefix,
         remove_range
     };
-    struct Step {
+    struct Operation {
         Action action = Action::check;
         std::string_view name = {};  // or the prefix, or NameRange::first
         Condition condition = {};
@@ -81,11 +81,17 @@ struct Write {
         std::string_view range_end = {};  // remove_range: NameRange::end
         // The rest is for cluster version 26.
         WantedMarks marks = {};
-        bool is_checked = false;     // another step has a condition for its name
-        bool spares_lease = false;   // it fails if values are tied to the name
+        bool is_checked = false;    // another operation has a condition for its name
+        bool spares_lease = false;  // it fails if values are tied to the name
+        // A move of the API is such a put, and then the removal of `move.from`.
+        bool takes_value = false;
         std::int64_t expire_ns = 0;  // UTC; unless it is 0, it replaces ttl_ns
         Move move = {};
-        std::optional<Reason> failure = {};  // its operation has found no content for this put
+        // An add is a put with this. It has a sum or a failure once it has got its content.
+        bool adds = false;
+        std::optional<Reason> failure = {};
+        Addition addition = {};
+        std::int64_t sum = 0;
         // A check with this is about a prefix: see TransactionOperation.Check.
         std::optional<std::uint64_t> permanent_count = {};
 
@@ -108,8 +114,8 @@ struct Write {
 
     struct Rejection {
         using Reason = Write::Reason;
-        std::size_t step = 0;
-        std::string_view name;  // of the step or of a lease
+        std::size_t operation = 0;
+        std::string_view name;  // of the operation or of a lease
         Index current_index = 0;
         Reason reason = Reason::condition;
     };
@@ -119,7 +125,7 @@ struct Write {
         std::size_t deleted = 0;          // remove_prefix, remove_range
     };
 
-    // Either a refusal, or failures, or a result for each step.
+    // Either a refusal, or failures, or a result for each operation.
     struct Outcome {
         Status refusal = Status::ok;  // invalid: the write or its results are too large; see Quota
         std::vector<Rejection> failures;
@@ -127,9 +133,8 @@ struct Write {
     };
 
     Output::Kind kind = Output::Kind::none;
-    const server::v1::Transaction* transaction = nullptr;  // if the steps are those of one
     Idempotency idempotency = {};
-    std::vector<Step> steps = {};  // a name that is put has no other write
+    std::vector<Operation> operations = {};  // a name that is put has no other write
     // Overdue values that expire first, even if the write then fails: a number of the oldest, and
     // the one with a name.
     std::size_t backlog_values = 0;
@@ -138,7 +143,7 @@ struct Write {
     bool breaks_limits = false;
     // Treats overdue values like any other, and expires none: see etcd/commands.h.
     bool sees_overdue = false;
-    std::vector<Bytes> moved_leases = {};  // the steps have views of them
+    std::vector<Bytes> moved_leases = {};  // the operations have views of them
 };
 
 // The rights that a write needs.
@@ -156,7 +161,7 @@ class StateMachine::WriteEngine {
     WriteEngine(StateMachine& machine, const Write& write, std::vector<Event>& events)
         : machine_(machine), write_(write), events_(events) {}
 
-    // Gets each result instead of the outcome, before the next step is applied.
+    // Gets each result instead of the outcome, before the next operation is applied.
     using OnResult = std::function<void(const Write::Result&)>;
 
     // Call it once. `sender` is null in a cluster without tokens.
@@ -165,34 +170,36 @@ class StateMachine::WriteEngine {
     static Write::Outcome read(const StateMachine& machine, const Write& write);
 
  private:
-    using Step = Write::Step;
+    using Operation = Write::Operation;
     using Action = Write::Action;
     using Reason = Write::Rejection::Reason;
 
     static bool returns_too_much(const StateMachine& machine, const Write& write);
     static bool may_return_too_much(const StateMachine& machine, const Write& write);
-    // `step` is always an element of write_.steps.
-    std::span<const Step> before(const Step& step) const { return {write_.steps.data(), &step}; }
+    // `operation` is always an element of write_.operations.
+    std::span<const Operation> before(const Operation& operation) const {
+        return {write_.operations.data(), &operation};
+    }
     const Stored* find(std::string_view name) const;
     Stored* find_to_change(std::string_view name);
     Index index_of(std::string_view name) const;
     // At most deleted_together_max and one more. Valid until a value is removed.
     std::vector<std::string_view> names_with(std::string_view prefix) const;
 
-    void check(const Step& step);
-    bool is_folder_as_checked(const Step& check) const;
+    void check(const Operation& operation);
+    bool is_folder_as_checked(const Operation& check) const;
     void count_new_ties();
-    void check_lease(const Step& put);
-    void check_kept_lease(const Step& put);
-    bool deletes_too_many(const Step& step, bool exists);
-    void fail(const Step& step, std::string_view name, Reason reason);
+    void check_lease(const Operation& put);
+    void check_kept_lease(const Operation& put);
+    bool deletes_too_many(const Operation& operation, bool exists);
+    void fail(const Operation& operation, std::string_view name, Reason reason);
 
-    Write::Result apply(const Step& step);
-    Write::Result apply_without_move(const Step& step);
-    std::int64_t deadline_of(const Step& step) const;
+    Write::Result apply(const Operation& operation);
+    Write::Result apply_without_move(const Operation& operation);
+    std::int64_t deadline_of(const Operation& operation) const;
     // `replaced` is null if the put creates its value.
-    Marks marks_of(const Step& put, const Value& value, const Value* replaced) const;
-    std::optional<Value> put(const Step& step, std::int64_t deadline_ns);
+    Marks marks_of(const Operation& put, const Value& value, const Value* replaced) const;
+    std::optional<Value> put(const Operation& operation, std::int64_t deadline_ns);
     std::optional<Value> remove(std::string_view name);
     std::size_t remove_prefix(std::string_view prefix);
     std::size_t remove_range(const NameRange& names);
@@ -203,10 +210,10 @@ class StateMachine::WriteEngine {
     Write::Outcome outcome_;
     // For each lease that the write names, the number of values that it adds to that lease.
     std::map<std::string_view, std::size_t> new_ties_;
-    // These hold the checked steps that write such a lease, and the names that any remove.
-    std::map<std::string_view, const Step*> lease_writes_;
+    // These hold the checked operations that write such a lease, and the names that any remove.
+    std::map<std::string_view, const Operation*> lease_writes_;
     NameSet removed_;
-    // Values that are tied to the names that the checked steps delete, and those of them whose
+    // Values that are tied to the names that the checked operations delete, and those of them whose
     // lease is a named one.
     std::size_t ending_values_ = 0;
     std::size_t ending_named_values_ = 0;

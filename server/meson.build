@@ -12,7 +12,6 @@ base_sources = files(
   'base/clock.cc',
   'base/duration.cc',
   'base/endpoint.cc',
-  'base/external_command.cc',
   'base/file_access.cc',
   'base/json_text.cc',
   'base/launcher.cc',
@@ -37,12 +36,6 @@ settings_sources = files(
   'settings/quantities.cc',
   'settings/settings_file.cc',
 )
-
-# files of settings: their readers and editors
-subdir('documents')
-
-# the commands that only speak with a cluster
-subdir('cli')
 
 # the changes on disk
 history_sources = files(
@@ -306,7 +299,6 @@ gateway_sources = files(
   'gateway/formats/atomic_value.cc',
   'gateway/formats/cluster_json.cc',
   'gateway/formats/flag_json.cc',
-  'gateway/formats/json_to_protobuf.cc',
   'gateway/formats/parameters.cc',
   'gateway/formats/plan_json.cc',
   'gateway/formats/socket_message.cc',
@@ -316,8 +308,6 @@ gateway_sources = files(
   'gateway/formats/sync_json.cc',
   'gateway/formats/transaction_json.cc',
   'gateway/formats/value_json.cc',
-  'gateway/formats/write_json.cc',
-  'gateway/formats/write_members.cc',
   'gateway/formats/precondition.cc',
   'gateway/streams/stream_transport.cc',
   'gateway/routes/client_routes.cc',
@@ -365,8 +355,11 @@ etcd_transport_sources = files(
 # continuous backups, with injected files, clock, cluster and remote
 subdir('backup')
 
-# the commands that need a node's formats: for data directories, backups and moves
+# what works on the data directory of a node that does not run
 subdir('tools')
+
+# the commands that speak with a cluster
+subdir('client')
 
 # the node put together, and main
 program_sources = files(
@@ -422,7 +415,6 @@ cold_exceptions = files(
   'base/backup_trailer.cc',
   'base/byte_size.cc',
   'base/endpoint.cc',
-  'base/external_command.cc',
   'base/file_access.cc',
   'base/launcher.cc',
   'base/machine.cc',
@@ -498,7 +490,7 @@ cold_exceptions = files(
 # These files of a cold folder run a node.
 hot_exceptions = files('program/allocator.cc', 'program/raft_thread.cc')
 
-hot_sources = hot_exceptions + backup_value_sources + tools_value_sources + documents_value_sources + cli_value_sources
+hot_sources = hot_exceptions + backup_value_sources + tools_value_sources + client_value_sources
 cold_sources = []
 foreach source : (
   base_sources + budget_sources + node_sources + observe_sources + identity_sources + service_sources + plan_sources
@@ -510,7 +502,7 @@ foreach source : (
     hot_sources += source
   endif
 endforeach
-foreach source : settings_sources + backup_sources + tools_sources + documents_sources + cli_sources + program_sources
+foreach source : settings_sources + backup_sources + tools_sources + client_sources + program_sources
   if source not in hot_exceptions
     cold_sources += source
   endif

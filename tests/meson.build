@@ -158,7 +158,6 @@ test_files = {
     'unit/server/gateway/transaction_api_test.cc',
     'unit/server/gateway/value_api_test.cc',
     'unit/server/gateway/value_json_test.cc',
-    'unit/server/gateway/write_members_test.cc',
     'unit/server/history/history_index_test.cc',
     'unit/server/history/history_sources_test.cc',
     'unit/server/history/history_test.cc',

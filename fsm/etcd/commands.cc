@@ -88,7 +88,7 @@ Output StateMachine::EtcdCommands::run_plain_put(StateMachine& machine, const To
     }
     const Write write{
         .kind = Output::Kind::etcd,
-        .steps = {{.action = Write::Action::put, .name = put.name, .value = put.value}},
+        .operations = {{.action = Write::Action::put, .name = put.name, .value = put.value}},
         .sees_overdue = true};
     const Write::Outcome outcome =
         WriteEngine(machine, write, events).run(sender, [](const Write::Result& /*result*/) {});
@@ -119,8 +119,8 @@ Status StateMachine::EtcdCommands::carry_out(const Write& write,
                                     : refuse(refusal_for(outcome.failures.front().reason));
 }
 
-Status StateMachine::EtcdCommands::carry_out(const Write::Step& step) {
-    return carry_out({.kind = Output::Kind::etcd, .steps = {step}, .sees_overdue = true});
+Status StateMachine::EtcdCommands::carry_out(const Write::Operation& operation) {
+    return carry_out({.kind = Output::Kind::etcd, .operations = {operation}, .sees_overdue = true});
 }
 
 Status StateMachine::EtcdCommands::run_txn(const etcdserverpb::TxnRequest& txn, bool is_awaited) {
@@ -215,10 +215,10 @@ Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
     }
     output_.set_ttl_s(std::max(ttl_s, lease_ttl_s_min));
     const std::string text = std::to_string(output_.ttl_s());
-    return carry_out(Write::Step{.action = Write::Action::put,
-                                 .name = name,
-                                 .ttl_ns = from_stamp_ns(output_.ttl_s()),
-                                 .value = text});
+    return carry_out(Write::Operation{.action = Write::Action::put,
+                                      .name = name,
+                                      .ttl_ns = from_stamp_ns(output_.ttl_s()),
+                                      .value = text});
 }
 
 Status StateMachine::EtcdCommands::renew_lease(LeaseId id) {
@@ -231,7 +231,7 @@ Status StateMachine::EtcdCommands::renew_lease(LeaseId id) {
         return refuse(Refusal::lease_not_found);
     }
     output_.set_ttl_s(granted_ttl_s(*lease));
-    return carry_out(Write::Step{
+    return carry_out(Write::Operation{
         .action = Write::Action::touch, .name = name, .ttl_ns = from_stamp_ns(output_.ttl_s())});
 }
 
@@ -242,7 +242,7 @@ Status StateMachine::EtcdCommands::revoke_lease(LeaseId id) {
         return refuse(Refusal::lease_not_found);
     }
     return may_change_lease(sender_, *lease, true, machine_)
-               ? carry_out(Write::Step{.action = Write::Action::remove, .name = name})
+               ? carry_out(Write::Operation{.action = Write::Action::remove, .name = name})
                : Status::forbidden;
 }
 

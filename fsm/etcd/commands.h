@@ -39,11 +39,11 @@ class StateMachine::EtcdCommands {
     Status compact(std::int64_t revision);
     Status refuse(Refusal refusal);
     Status carry_out(const Write& write, const WriteEngine::OnResult& on_result = {});
-    Status carry_out(const Write::Step& step);
+    Status carry_out(const Write::Operation& operation);
 
     void respond(const etcdserverpb::RequestOp& operation, const Write::Result& result,
                  std::size_t first_event, etcdserverpb::ResponseOp& response) const;
-    // For Write::Step::ttl_ns.
+    // For Write::Operation::ttl_ns.
     std::int64_t from_stamp_ns(std::int64_t ttl_s) const;
 
     StateMachine& machine_;

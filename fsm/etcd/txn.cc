@@ -254,6 +254,12 @@ bool only_reads(const TxnRequest& txn) {
     return !writes;
 }
 
+bool has_put(const TxnRequest& txn) {
+    bool puts = false;
+    for_each_request_op(txn, [&](const auto& each) { puts = puts || each.has_request_put(); });
+    return puts;
+}
+
 std::vector<NameUse> uses_of(const TxnRequest& txn) {
     std::vector<NameUse> uses;
     add_uses(txn, uses);

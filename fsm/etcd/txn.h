@@ -54,6 +54,7 @@ Refusal txn_fault(const etcdserverpb::TxnRequest& txn, int ops_max = txn_ops_def
 Refusal content_fault(std::string_view key, std::string_view value);
 
 bool only_reads(const etcdserverpb::TxnRequest& txn);
+bool has_put(const etcdserverpb::TxnRequest& txn);
 
 // The rights that it needs, whichever branches it takes. Views of the transaction.
 std::vector<NameUse> uses_of(const etcdserverpb::TxnRequest& txn);

@@ -55,18 +55,19 @@ Refusal TxnPlan::check_put(const etcdserverpb::PutRequest& put, bool is_alone) {
 }
 
 void TxnPlan::add_put(const etcdserverpb::PutRequest& put) {
-    Write::Step& step = write_.steps.emplace_back(Write::Step{.action = Write::Action::put,
-                                                              .name = put.key(),
-                                                              .value = put.value(),
-                                                              .keeps_expiry = put.ignore_lease()});
+    Write::Operation& operation =
+        write_.operations.emplace_back(Write::Operation{.action = Write::Action::put,
+                                                        .name = put.key(),
+                                                        .value = put.value(),
+                                                        .keeps_expiry = put.ignore_lease()});
     if (put.lease() != 0) {
-        step.lease = lease_names_.emplace_front(lease_name(put.lease()));
+        operation.lease = lease_names_.emplace_front(lease_name(put.lease()));
     }
     const Stored* const stored =
         put.ignore_value() || put.prev_kv() ? machine_.values().find(put.key()) : nullptr;
     if (stored != nullptr && put.ignore_value()) {
-        step.shared_value = stored->bytes();
-        step.value = *step.shared_value;
+        operation.shared_value = stored->bytes();
+        operation.value = *operation.shared_value;
     }
     if (stored != nullptr && put.prev_kv()) {
         count_returned(stored->name().size() + stored->bytes().size());
@@ -75,7 +76,7 @@ void TxnPlan::add_put(const etcdserverpb::PutRequest& put) {
 
 void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
     const NameRange names = range_of(remove);
-    write_.steps.push_back(
+    write_.operations.push_back(
         {.action = Write::Action::remove_range, .name = names.first, .range_end = names.end});
     for (RangeCursor cursor(machine_.values(), names); cursor.get() != nullptr; cursor.next()) {
         const Stored& stored = *cursor.get();
@@ -90,11 +91,11 @@ void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
 }
 
 void TxnPlan::index_writes() {
-    for (; indexed_ < write_.steps.size(); ++indexed_) {
-        const Write::Step& step = write_.steps[indexed_];
-        has_written_ = has_written_ || step.writes();
-        if (step.action == Write::Action::put) {
-            put_bytes_.emplace(step.name, step.value.size());
+    for (; indexed_ < write_.operations.size(); ++indexed_) {
+        const Write::Operation& operation = write_.operations[indexed_];
+        has_written_ = has_written_ || operation.writes();
+        if (operation.action == Write::Action::put) {
+            put_bytes_.emplace(operation.name, operation.value.size());
         }
     }
 }
@@ -106,7 +107,7 @@ void TxnPlan::add_range(const etcdserverpb::RangeRequest& range) {
         (has_written_ || std::cmp_less(range.revision(), machine_.revision()))) {
         refuse(Refusal::writes_and_reads_past);
     }
-    write_.steps.push_back({.action = Write::Action::check});
+    write_.operations.push_back({.action = Write::Action::check});
     if (range.count_only()) {
         return;
     }

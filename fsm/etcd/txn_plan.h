@@ -26,7 +26,7 @@ class TxnPlan {
     Refusal refusal() const { return refusal_; }
     bool is_forbidden() const { return is_forbidden_; }  // it uses the lease of another
     const TxnPath& path() const { return path_; }
-    // Has a step for each operation of the path; that of a range is a check that holds.
+    // Has an operation for each of the path; that of a range is a check that holds.
     const Write& write() const { return write_; }
 
  private:
@@ -43,7 +43,7 @@ class TxnPlan {
     TxnPath path_;
     Write write_{.kind = Output::Kind::etcd, .sees_overdue = true};
     std::forward_list<std::string> lease_names_;  // that write_ has views of
-    // What the first `indexed_` steps write. Only ranges need that.
+    // What the first `indexed_` operations write. Only ranges need that.
     std::size_t indexed_ = 0;
     std::map<std::string_view, std::size_t> put_bytes_;  // the size of each key's value
     bool has_written_ = false;

@@ -1,4 +1,4 @@
-// Everything that a continuous backup uses outside of its own memory. server/tools/backup has the
+// Everything that a continuous backup uses outside of its own memory. server/client/backup has the
 // real implementations, and tests/sim/backup the simulated ones.
 //
 // Calls block. The disk, the clock and BackupLog::write() are also used by the job of the

@@ -77,18 +77,6 @@ std::string in_quotes(std::string_view text, std::size_t bytes_max) {
     return "\"" + printable(text.substr(0, kept)) + (kept < text.size() ? "…\"" : "\"");
 }
 
-std::string listed_paths(const std::set<std::string>& paths) {
-    constexpr std::size_t shown_paths_max = 10;
-    std::string text;
-    auto path = paths.begin();
-    for (std::size_t i = 0; i < shown_paths_max && path != paths.end(); ++i, ++path) {
-        text += (i == 0 ? "" : ", ") + in_quotes(*path);
-    }
-    return path == paths.end()
-               ? text
-               : text + " and " + std::to_string(paths.size() - shown_paths_max) + " more";
-}
-
 std::string hexadecimal(std::uint64_t number) {
     return fmt::format("{:016x}", number);
 }

@@ -7,7 +7,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <set>
 #include <string>
 #include <string_view>
 
@@ -29,9 +28,6 @@ std::string printable(std::string_view text);
 
 // printable() in double quotes, cut after `bytes_max` bytes of the text: for error messages.
 std::string in_quotes(std::string_view text, std::size_t bytes_max = 100);
-
-// Returns the first ten paths in quotes, for a message.
-std::string listed_paths(const std::set<std::string>& paths);
 
 // 16 digits, as identifiers are shown.
 std::string hexadecimal(std::uint64_t number);

@@ -11,7 +11,7 @@
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"
 #include "server/base/version.h"
-#include "server/cli/commands/completion.h"
+#include "server/client/commands/completion.h"
 #include "server/program/arguments.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/join_request.h"

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "server/cli/commands/commands.h"
+#include "server/client/commands/commands.h"
 #include "server/settings/environment.h"
 #include "server/settings/options.h"
 

@@ -10,7 +10,7 @@
 
 #include "raft/core/configuration.h"
 #include "server/base/printable.h"
-#include "server/cli/api/http_client.h"
+#include "server/client/api/http_client.h"
 #include "server/program/standby.h"
 #include "server/settings/initial_cluster.h"
 #include "server/settings/options.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/cli/api/http_client.h"
+#include "server/client/api/http_client.h"
 #include "server/lifecycle/lifecycle.h"
 
 namespace cairn::server {

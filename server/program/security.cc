@@ -13,7 +13,7 @@
 #include "server/base/duration.h"
 #include "server/base/rfc3339.h"
 #include "server/base/token_text.h"
-#include "server/cli/api/http_client.h"
+#include "server/client/api/http_client.h"
 
 namespace cairn::server {
 namespace {

@@ -39,6 +39,41 @@ Result<Written> written_by_transaction(const fsm::Output& output, const WriteSub
     return written;
 }
 
+AuditedOperation audited(const v1::TransactionOperation& operation) {
+    const std::string_view name = fsm::operation_name(operation);
+    switch (operation.operation_case()) {
+        case v1::TransactionOperation::kPut:
+            return {"put", name};
+        case v1::TransactionOperation::kDelete:
+            return {"delete", name};
+        case v1::TransactionOperation::kCheck:
+            return {"check", name};
+        case v1::TransactionOperation::kGet:
+            return {"get", name};
+        case v1::TransactionOperation::kTouch:
+            return {"touch", name};
+        case v1::TransactionOperation::kDeletePrefix:
+            return {"delete_prefix", name};
+        case v1::TransactionOperation::kAdd:
+            return {"add", name};
+        case v1::TransactionOperation::kMove:
+            return {"move", name};
+        case v1::TransactionOperation::OPERATION_NOT_SET:
+            break;
+    }
+    return {"none", {}};
+}
+
+std::vector<std::string_view> put_names(const v1::Transaction& transaction) {
+    std::vector<std::string_view> names;
+    for (const v1::TransactionOperation& operation : transaction.operations()) {
+        if (operation.has_put() || operation.has_move() || operation.has_add()) {
+            names.push_back(fsm::operation_name(operation));
+        }
+    }
+    return names;
+}
+
 // A waiting write is sent again after a change of the leader, which is safe only with a key.
 void add_key_for_wait(Guard& guard) {
     if (!guard.idempotency_key) {
@@ -295,10 +330,14 @@ Claim claim_of(const Transact& call) {
     for (const fsm::NameUse& use : fsm::uses_of(call.transaction)) {
         claim.uses.push_back(use);
     }
-    fsm::for_each_audited(call.transaction, call.audits_checks,
-                          [&claim](const char* operation, std::string_view name) {
-                              claim.operations.push_back({operation, name});
-                          });
+    for (const v1::TransactionOperation& operation : call.transaction.operations()) {
+        if (call.audits_checks || !operation.has_check()) {
+            claim.operations.push_back(audited(operation));
+        }
+        if (operation.has_move()) {
+            claim.operations.push_back({"delete", fsm::any_from(operation.move())});
+        }
+    }
     claim.name = main_name_of(claim);
     return claim;
 }
@@ -306,7 +345,7 @@ Claim claim_of(const Transact& call) {
 Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& answer,
                                         const Context& context) {
     if (answer.output.status == fsm::Status::grant_full) {
-        return grant_problem(answer.output, fsm::stored_names(call.transaction), context.caller);
+        return grant_problem(answer.output, put_names(call.transaction), context.caller);
     }
     const bool has_prev_index_0 =
         std::ranges::any_of(call.transaction.operations(), [](const auto& operation) {

@@ -171,7 +171,9 @@ Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guar
     });
     if (write) {
         write->only_reads = fsm::only_reads(transaction);
-        write->needed_version = std::max(write->needed_version, fsm::version_needed(transaction));
+        if (fsm::has_computed_puts(transaction) || fsm::checks_folder(transaction)) {
+            write->needed_version = fsm::moves_version;
+        }
     }
     return write;
 }

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "fsm/access/tokens.h"
-#include "fsm/command_facts.h"
 #include "fsm/quota_use.h"
 #include "fsm/types.h"
 #include "fsm/values/list.h"
@@ -66,9 +65,6 @@ struct Write {
     // With wait_ms: it ends all waits with its key, and then makes one attempt out of turn. Its
     // result therefore holds for them all.
     bool gives_up = false;
-    // The replica reads these when the write arrives. They are views of `command`, and are
-    // invalid once it changes.
-    fsm::CommandFacts facts = {};
 
     struct Answer {
         fsm::Output output;

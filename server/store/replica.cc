@@ -157,9 +157,6 @@ void Replica::start(std::shared_ptr<SomeRead> read) {
 }
 
 void Replica::start(AskedPointer<Write> write) {
-    const std::string_view command = write->query.command;
-    write->query.facts =
-        write->query.only_reads ? fsm::facts_of_reading(command) : fsm::facts_of(command);
     if (write->query.only_reads) {
         reads_.submit(write);
     } else if (write->query.wait_ms != 0) {
@@ -169,7 +166,7 @@ void Replica::start(AskedPointer<Write> write) {
                                 .kind = fsm::Output::Kind::tokens};
         answer(write);
     } else {
-        if (write->query.facts.changes_tokens) {
+        if (fsm::changes_tokens(write->query.command)) {
             write->served.now_utc_ns = reads_.now_utc_ns();
         }
         writes_.submit(std::move(write), steady_ns_);
@@ -178,7 +175,7 @@ void Replica::start(AskedPointer<Write> write) {
 
 // Whatever the tenants hold, the cluster's administrators must be able to sign in.
 bool Replica::has_memory_for(const Write& write) const {
-    return !write.facts.grows_tokens || !summary().tokens()->is_of_store() ||
+    return !fsm::grows_tokens(write.command) || !summary().tokens()->is_of_store() ||
            is_fair_share(reported_.token_bytes, host_.used.token_bytes, 0, options_.token_bytes_max,
                          3);
 }

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "server/backup/remote.h"
-#include "server/base/external_command.h"
+#include "server/tools/external_command.h"
 #include "server/tools/rclone_config.h"
 
 namespace cairn::server {

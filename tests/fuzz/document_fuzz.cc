@@ -3,7 +3,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/documents/document.h"
+#include "server/client/documents/document.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace cairn::fuzz {

@@ -18,7 +18,6 @@
 #include "server/connections/http/credentials.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/flag_json.h"
-#include "server/gateway/formats/write_json.h"
 #include "server/service/service.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/quiet_log.h"

@@ -10,10 +10,12 @@
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
 
+#include "fsm/text.h"
 #include "server/base/base64.h"
 #include "server/base/compact_json.h"
 #include "server/base/duration.h"
-#include "server/base/nearest_word.h"
+#include "server/base/find_byte.h"
+#include "server/connections/http/json_errors.h"
 
 namespace cairn::server {
 namespace {
@@ -203,6 +205,111 @@ class JsonReader {
     CompactJson value_;
 };
 
+void skip_json_space(std::string_view& text) {
+    const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; };
+    text = {std::ranges::find_if_not(text, is_space), text.end()};
+}
+
+// Removes `token` and the white space after it from the front.
+bool take(std::string_view& text, std::string_view token) {
+    if (text.substr(0, token.size()) != token) {
+        return false;
+    }
+    text.remove_prefix(token.size());
+    skip_json_space(text);
+    return true;
+}
+
+// Reads {"value":"text without escapes"} or {"value_base64":"…"}, the body of most writes, several
+// times as fast as the parser. False if it is anything else, valid or not.
+bool parse_plain_body(std::string_view body, std::string& value) {
+    skip_json_space(body);
+    const bool is_object = take(body, "{");
+    const bool is_base64 = take(body, "\"value_base64\"");
+    if (!is_object || (!is_base64 && !take(body, "\"value\"")) || !take(body, ":") ||
+        body.empty() || body.front() != '"') {
+        return false;
+    }
+    body.remove_prefix(1);
+    const auto text = body.substr(0, find_byte(body, needs_json_escape));
+    body.remove_prefix(text.size());
+    if (!take(body, "\"") || !take(body, "}") || !body.empty()) {
+        return false;
+    }
+    if (is_base64) {
+        return decode_base64(text, value);
+    }
+    value = std::string(text);
+    return fsm::is_valid_utf8(text);
+}
+
+// The same for {"add":1}.
+std::optional<std::int64_t> parse_plain_add(std::string_view body) {
+    if (!take(body, "{") || !take(body, "\"add\"") || !take(body, ":") || !body.ends_with('}') ||
+        body.starts_with('0') || body.starts_with("-0")) {
+        return std::nullopt;
+    }
+    return fsm::parse_counter(body.substr(0, body.size() - 1));
+}
+
+std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& member, Put& body) {
+    if (name == "comment") {
+        return invalid("\"comment\" belongs beside \"operations\", for the whole transaction.",
+                       Reason::unknown_member);
+    }
+    if (auto problem =
+            check_member(name, {"value", "value_base64", "ttl", "prev_index", "create", "lease",
+                                "lease_base64", "keep_expiry", "lock", "type"})) {
+        return problem;
+    }
+    if (name == "type") {
+        const auto type =
+            fsm::parse_value_type(member.is_string() ? member.get<std::string>() : "");
+        body.marks.type = type.value_or(fsm::ValueType::unknown);
+        return type ? std::nullopt
+                    : std::optional(invalid(R"("type" must be "string" or "other".)"));
+    }
+    if (name == "prev_index") {
+        if (!member.is_number_unsigned()) {
+            return invalid(
+                "\"prev_index\" must be a whole number from 0 to 18446744073709551615, without "
+                "quotes. For no condition, leave it out.");
+        }
+        body.prev_index = member.get<fsm::Index>();
+        return std::nullopt;
+    }
+    if (name == "create" || name == "keep_expiry" || name == "lock") {
+        if (!member.is_boolean()) {
+            return invalid('"' + name + "\" must be true or false.");
+        }
+        (name == "create" ? body.create
+         : name == "lock" ? body.marks.is_lock.emplace()
+                          : body.keep_expiry) = member.get<bool>();
+        return std::nullopt;
+    }
+    if (name == "ttl") {
+        const Result<std::int64_t> ttl_ns = parse_ttl_member(member);
+        if (!ttl_ns) {
+            return ttl_ns.error();
+        }
+        body.ttl_ns = *ttl_ns;
+        return std::nullopt;
+    }
+    if (!member.is_string()) {
+        return invalid(
+            name == "value"
+                ? "\"value\" can't be null; send \"\" for an empty value, or delete the value."
+                : base64_member_error(name, member));
+    }
+    auto& text = member.get_ref<std::string&>();
+    if (name == "value") {
+        body.value = std::move(text);
+    } else if (!decode_base64(text, body.value)) {
+        return invalid(base64_member_error(name, member));
+    }
+    return std::nullopt;
+}
+
 }  // namespace
 
 CheckedJson parse_json_body(std::string_view body, std::size_t values_max, ValuePlace place) {
@@ -227,22 +334,8 @@ std::optional<Problem> check_member(std::string_view name,
     if (std::ranges::find(members, name) != members.end()) {
         return std::nullopt;
     }
-    return unknown_member("The body", name,
-                          std::vector<std::string>(members.begin(), members.end()));
-}
-
-Problem unknown_member(std::string_view subject, std::string_view name,
-                       const std::vector<std::string>& supported) {
-    // Two edits would turn most short words into another, and a long text takes long to compare.
-    constexpr std::size_t short_bytes_max = 4;
-    constexpr std::size_t compared_bytes_max = 32;
-    const std::string meant =
-        name.size() > compared_bytes_max
-            ? ""
-            : nearest_word(name, supported, name.size() > short_bytes_max ? 2 : 1);
-    return invalid(fmt::format("{} has an unknown member {}; supported: {}.{}", subject,
-                               shown(name), fmt::join(supported, ", "),
-                               meant.empty() ? "" : " Did you mean " + shown(meant) + "?"),
+    return invalid(fmt::format("The body has an unknown member {}; supported: {}.", shown(name),
+                               fmt::join(members, ", ")),
                    Reason::unknown_member);
 }
 
@@ -292,6 +385,113 @@ std::optional<Problem> take_comment(nlohmann::json& object, std::string& comment
     }
     comment = member->is_null() ? "" : std::move(member->get_ref<std::string&>());
     object.erase(member);
+    return std::nullopt;
+}
+
+std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
+    if (parse_plain_body(body, result.value)) {
+        return std::nullopt;
+    }
+    if (body.empty()) {
+        return invalid("The body is empty; send a JSON object such as {\"value\":\"text\"}.");
+    }
+    auto [json, fault, id] = parse_json_body(body, json_values_max, ValuePlace::body);
+    std::string comment;
+    std::optional<Problem> problem = !fault.empty() ? invalid("The body " + fault + ".")
+                                     : !json.is_object()
+                                         ? invalid("The body must be a JSON object.")
+                                         : take_comment(json, comment);
+    if (!problem) {
+        problem = parse_put_members(json, result);
+        result.guard.comment = std::move(comment);
+    }
+    const bool has_value = json.contains("value") || json.contains("value_base64");
+    if (problem && (!has_value || problem->reason == Reason::unknown_member)) {
+        problem->detail += " To store the whole body as the value, send it to /v1/raw/NAME.";
+    }
+    return problem;
+}
+
+std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
+    result = {};
+    erase_nulls(object, {"ttl", "keep_expiry", "value_base64", "lock", "type"});
+    if (object.contains("lease") || object.contains("lease_base64")) {
+        result.lease = take_bytes_member(object, "lease").value_or("");
+        if (!fsm::is_storable_name(result.lease)) {
+            return invalid(
+                find_base64_error(object, "lease")
+                    .value_or(
+                        "\"lease\" must be the name of a value: a string of 1 to 4096 bytes, or "
+                        "\"lease_base64\" instead."));
+        }
+    }
+    for (auto& [name, member] : object.items()) {
+        if (auto error = take_put_member(name, member, result)) {
+            return error;
+        }
+    }
+    if (object.contains("value") == object.contains("value_base64")) {
+        return invalid(
+            object.contains("value")
+                ? "The body has both \"value\" and \"value_base64\"; send only one of them."
+                : "The body has no \"value\" (text) or \"value_base64\" (any bytes).");
+    }
+    return std::nullopt;
+}
+
+Result<Patch> parse_patch_body(std::string_view body) {
+    if (const std::optional<std::int64_t> by = parse_plain_add(body)) {
+        return Patch(Add{.addition = {*by}});
+    }
+    auto [json, fault, id] = parse_json_body(body);
+    if (!fault.empty()) {
+        return invalid("The body " + fault + ".");
+    }
+    Guard guard;
+    if (auto problem = take_comment(json, guard.comment)) {
+        return std::move(*problem);
+    }
+    if (json.contains("add")) {
+        Add add{.guard = std::move(guard)};
+        const std::optional<Problem> problem = parse_add_members(json, "add", add);
+        return problem ? Result<Patch>(*problem) : Patch(std::move(add));
+    }
+    if (!json.is_object() || json.size() != 1 || !json.contains("ttl")) {
+        return invalid(R"(The body must be {"ttl":"30s"} or {"add":1}.)");
+    }
+    const Result<std::int64_t> ttl_ns = parse_ttl_member(json["ttl"]);
+    return ttl_ns ? Result<Patch>(Touch{.ttl_ns = *ttl_ns, .guard = std::move(guard)})
+                  : ttl_ns.error();
+}
+
+std::optional<Problem> parse_add_members(nlohmann::json& object, const std::string& number_key,
+                                         Add& result) {
+    erase_nulls(object, {"ttl"});
+    if (!object.contains(number_key)) {
+        return invalid("The number to add is missing; send it as \"" + number_key + "\".");
+    }
+    for (const auto& [name, member] : object.items()) {
+        if (auto problem = check_member(name, {number_key, "min", "max", "ttl", "prev_index"})) {
+            return problem;
+        }
+        if (name == "ttl" || name == "prev_index") {
+            Put put;
+            if (auto problem = take_put_member(name, member, put)) {
+                return problem;
+            }
+            result.ttl_ns = put.ttl_ns ? put.ttl_ns : result.ttl_ns;
+            result.prev_index = put.prev_index ? put.prev_index : result.prev_index;
+            continue;
+        }
+        // JavaScript needs a string for a number beyond 53 bits.
+        const std::optional<std::int64_t> number =
+            fsm::parse_counter(member.is_string() ? member.get<std::string>() : member.dump());
+        if (!number) {
+            return invalid('"' + name + "\" must be a whole number of 64 bits.");
+        }
+        fsm::Addition& addition = result.addition;
+        (name == "min" ? addition.min : name == "max" ? addition.max : addition.by) = *number;
+    }
     return std::nullopt;
 }
 

@@ -1,4 +1,4 @@
-// JSON from clients: what every body must satisfy, and helpers for reading its members.
+// JSON from clients: what every body must satisfy, and the bodies of PUT and PATCH.
 //
 // Pure functions for any thread; any bytes may come in.
 #pragma once
@@ -9,12 +9,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
+#include <variant>
 
-#include <google/protobuf/message.h>
 #include <nlohmann/json.hpp>
 
-#include "server/service/problem.h"
+#include "server/service/counter_calls.h"
+#include "server/service/value_calls.h"
 
 namespace cairn::server {
 
@@ -48,10 +48,6 @@ void erase_nulls(nlohmann::json& object, std::initializer_list<const char*> name
 // Refuses a member that isn't one of `members`, with an error that lists them.
 std::optional<Problem> check_member(std::string_view name,
                                     std::initializer_list<std::string_view> members);
-// Returns the error for an unknown member, with the one that was probably meant. `subject` begins
-// its sentence.
-Problem unknown_member(std::string_view subject, std::string_view name,
-                       const std::vector<std::string>& supported);
 
 // Parses text that has passed parse_json_body() in protobuf's JSON mapping. If it returns false,
 // protobuf_json_error() says why.
@@ -63,6 +59,21 @@ std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::
 
 // Moves the member "comment", if there is one, out of the object. The service checks its text.
 std::optional<Problem> take_comment(nlohmann::json& object, std::string& comment);
+
+// Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"? or "lease_base64"?,
+// "keep_expiry"?,"lock"?,"type"?}, and in a whole body also "comment"?. Unknown members are errors,
+// because a mistyped one would otherwise change what the write does. `result` is new. Returns what
+// is wrong, or none.
+std::optional<Problem> parse_put_body(std::string_view body, Put& result);
+std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result);
+
+// Parses {"ttl"} or {"add", "min"?, "max"?, "ttl"?, "prev_index"?}, each with "comment"?. It sets
+// no name.
+using Patch = std::variant<Touch, Add>;
+Result<Patch> parse_patch_body(std::string_view body);
+// `number_key` is the member that has the number to add.
+std::optional<Problem> parse_add_members(nlohmann::json& object, const std::string& number_key,
+                                         Add& result);
 
 // Returns nanoseconds.
 Result<std::int64_t> parse_ttl_member(const nlohmann::json& ttl);

@@ -48,6 +48,13 @@ std::string alternatives_text(const std::vector<std::string>& names) {
     return text;
 }
 
+// The manual spells fields as their .proto files do, unless they have a name for JSON.
+std::string documented_name(const FieldDescriptor& field) {
+    return std::string(field.has_json_name() && field.json_name().ends_with("_base64")
+                           ? field.json_name()
+                           : field.name());
+}
+
 std::string member_names_text(const MessageType& type) {
     std::vector<std::string> names;
     names.reserve(static_cast<std::size_t>(type.field_count()));
@@ -97,6 +104,15 @@ bool is_valid_scalar(const nlohmann::json& member, const FieldDescriptor& field)
     return !member.is_structured() && parse_protobuf_json(object.dump(), *message);
 }
 
+const FieldDescriptor* find_field(const MessageType& type, const std::string& name) {
+    for (int i = 0; i < type.field_count(); ++i) {
+        if (type.field(i)->name() == name || type.field(i)->json_name() == name) {
+            return type.field(i);
+        }
+    }
+    return nullptr;
+}
+
 std::optional<std::string> find_message_error(const nlohmann::json& object, const MessageType& type,
                                               UnknownMembers unknown);
 
@@ -139,7 +155,7 @@ std::optional<std::string> find_message_error(const nlohmann::json& object, cons
                                               UnknownMembers unknown) {
     std::map<const google::protobuf::OneofDescriptor*, std::string> chosen;
     for (const auto& [name, member] : object.items()) {
-        const FieldDescriptor* const field = field_named(type, name);
+        const FieldDescriptor* const field = find_field(type, name);
         if (field == nullptr && unknown == UnknownMembers::refused) {
             return "The member " + shown(name) + " is unknown; " +
                    (type.field_count() == 0 ? "send {}." : "use " + member_names_text(type) + ".");
@@ -159,21 +175,6 @@ std::optional<std::string> find_message_error(const nlohmann::json& object, cons
 }
 
 }  // namespace
-
-std::string documented_name(const FieldDescriptor& field) {
-    return std::string(field.has_json_name() && field.json_name().ends_with("_base64")
-                           ? field.json_name()
-                           : field.name());
-}
-
-const FieldDescriptor* field_named(const MessageType& type, std::string_view name) {
-    for (int i = 0; i < type.field_count(); ++i) {
-        if (type.field(i)->name() == name || type.field(i)->json_name() == name) {
-            return type.field(i);
-        }
-    }
-    return nullptr;
-}
 
 std::string base64_member_error(std::string_view name, const nlohmann::json& member) {
     if (!member.is_string()) {

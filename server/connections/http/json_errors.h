@@ -1,6 +1,6 @@
 // Error messages for a JSON member that has the wrong type or encoding.
 //
-// Pure functions for any thread; any bytes may come in.
+// Pure functions for any thread; any bytes may come in. Only for requests that have already failed.
 #pragma once
 
 #include <cstdint>
@@ -12,17 +12,9 @@
 
 namespace google::protobuf {
 class Descriptor;
-class FieldDescriptor;
 }  // namespace google::protobuf
 
 namespace cairn::server {
-
-// The manual spells fields as their .proto files do, unless they have a name for JSON.
-std::string documented_name(const google::protobuf::FieldDescriptor& field);
-
-// Finds a field under either of its names in protobuf's JSON mapping. Null if there is none.
-const google::protobuf::FieldDescriptor* field_named(const google::protobuf::Descriptor& type,
-                                                     std::string_view name);
 
 // Returns a sentence about a member that isn't a string, or not a valid one.
 std::string base64_member_error(std::string_view name, const nlohmann::json& member);

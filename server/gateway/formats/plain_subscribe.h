@@ -1,5 +1,5 @@
-// Reads the usual JSON of "subscribe" and "unsubscribe" in one pass. The general way first builds a
-// document, and leaves the kind of subscription to protobuf's parser.
+// Reads the usual JSON of "subscribe" and "unsubscribe" in one pass. The general way builds a
+// document, prints it, and has protobuf parse that, which is half the cost of a subscription.
 //
 // A pure function for any thread; any bytes may come in.
 #pragma once

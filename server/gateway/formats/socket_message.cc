@@ -12,42 +12,21 @@
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/atomic_value.h"
-#include "server/gateway/formats/json_to_protobuf.h"
 #include "server/gateway/formats/plain_subscribe.h"
 #include "server/gateway/formats/socket_shorthands.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"
-#include "server/gateway/formats/write_members.h"
 #include "server/service/value_calls.h"
 
 namespace cairn::server {
 namespace {
 
-// Returns the first member that ClientMessage doesn't have.
-std::optional<std::string_view> find_foreign_member(const nlohmann::json& json) {
-    if (json.is_object()) {
-        for (const auto& [name, value] : json.get_ref<const nlohmann::json::object_t&>()) {
-            if (field_named(*v1::ClientMessage::descriptor(), name) == nullptr) {
-                return name;
-            }
-        }
+std::optional<Problem> decode_protobuf_json(std::string_view text, v1::ClientMessage& message) {
+    if (!parse_protobuf_json(text, message)) {
+        return invalid("The message is invalid: " +
+                       protobuf_json_error(text, *v1::ClientMessage::descriptor()));
     }
     return std::nullopt;
-}
-
-// For a message without "operations", which can be any request.
-Problem foreign_member_problem(std::string_view name) {
-    const google::protobuf::Descriptor& type = *v1::ClientMessage::descriptor();
-    std::vector<std::string> supported = {"operations"};
-    for (int i = 0; i < type.field_count(); ++i) {
-        supported.push_back(documented_name(*type.field(i)));
-    }
-    return unknown_member("The message", name, supported);
-}
-
-Problem mapping_problem(std::string_view text) {
-    return invalid("The message is invalid: " +
-                   protobuf_json_error(text, *v1::ClientMessage::descriptor()));
 }
 
 std::optional<Problem> decode_document(nlohmann::json& json, v1::ClientMessage& message) {
@@ -57,12 +36,7 @@ std::optional<Problem> decode_document(nlohmann::json& json, v1::ClientMessage& 
         (*subscribe)["cursor"].is_number_unsigned()) {
         (*subscribe)["cursor"] = (*subscribe)["cursor"].dump();
     }
-    message.Clear();
-    if (fill_from_json(json, message)) {
-        return std::nullopt;
-    }
-    const auto name = find_foreign_member(json);
-    return name ? foreign_member_problem(*name) : mapping_problem(json.dump());
+    return decode_protobuf_json(json.dump(), message);
 }
 
 // Decodes a message that isn't a command.
@@ -80,24 +54,15 @@ std::optional<Problem> decode_other_message(nlohmann::json& json, v1::ClientMess
 // Decodes a message with "operations" as in POST /v1/txn. Its other members are those of any
 // message.
 std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::ClientMessage& message) {
-    // These two members aren't fields of ClientMessage.
-    nlohmann::json own = nlohmann::json::object();
-    for (const char* const name : {"operations", "prev_values"}) {
-        own[name] = std::move(json[name]);
-        json.erase(name);
+    nlohmann::json operations = std::move(json["operations"]);
+    json.erase("operations");
+    const Result<bool> omits_prev_values = take_omits_prev_values(json);
+    if (!omits_prev_values) {
+        return omits_prev_values.error();
     }
-    WriteFields fields;
-    const MemberTable table = member_tables::socket_transaction;
-    if (auto problem = take_members(own, table, "The message", fields)) {
+    if (auto problem = decode_protobuf_json(json.dump(), message);
+        problem || operations.is_null()) {
         return problem;
-    }
-    if (!fill_from_json(json, message)) {
-        const auto name = find_foreign_member(json);
-        return name ? unknown_member("The message", *name, table) : mapping_problem(json.dump());
-    }
-    nlohmann::json& operations = own["operations"];
-    if (operations.is_null()) {
-        return std::nullopt;
     }
     if (message.request_case() != v1::ClientMessage::REQUEST_NOT_SET ||
         !fsm::any_name(message).empty()) {
@@ -105,7 +70,7 @@ std::optional<Problem> decode_plain_transaction(nlohmann::json& json, v1::Client
             "Beside \"operations\", the message can have only \"id\", \"timeout\", \"wait\", "
             "\"comment\", \"prev_values\" and \"idempotency_key\".");
     }
-    message.mutable_txn()->set_omits_prev_values(fields.omits_prev_values);
+    message.mutable_txn()->set_omits_prev_values(*omits_prev_values);
     return operations.is_array() ? take_operations(operations, *message.mutable_txn())
                                  : invalid("\"operations\" must be an array.");
 }
@@ -139,12 +104,10 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
         }
     } else if (json.contains("subscribe") || (!json.contains("input") && !json.contains("txn"))) {
         parsed.error = decode_other_message(json, parsed.message);
-    } else if (const auto name = find_foreign_member(json)) {
-        parsed.error = foreign_member_problem(*name);
     } else {
         json = nullptr;  // protobuf makes its own copy of a large value
-        if (!parse_protobuf_json(bytes, parsed.message)) {
-            parsed.error = mapping_problem(bytes);
+        parsed.error = decode_protobuf_json(bytes, parsed.message);
+        if (parsed.error) {
             parsed.error->detail += example_for(json);
         }
     }

@@ -5,7 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "server/base/base64.h"
-#include "server/gateway/formats/write_members.h"
+#include "server/base/rfc3339.h"
+#include "server/connections/http/json_body.h"
 
 namespace cairn::server {
 namespace {
@@ -24,17 +25,28 @@ Result<plan::Value> value_of_setting(nlohmann::json& member) {
             R"(It must be a string, a number or a boolean. Send a list or a map as {"value":…}. )"
             "To delete the value, leave it out and use \"prune\".");
     }
-    WriteFields fields;
-    if (auto problem = take_members(member, member_tables::synced_value, "It", fields)) {
-        if (problem->reason == Reason::unknown_member) {
+    for (const auto& [name, unused] : member.items()) {
+        if (std::optional<Problem> problem = check_member(
+                name, {"value", "value_base64", "type", "expire", "lease", "lease_base64"})) {
             problem->detail += R"( A synced value is permanent unless it has "expire" or "lease". )"
                                R"(For a folder, use names such as "db/host".)";
+            return std::move(*problem);
         }
+    }
+    std::optional<std::int64_t> expire_ns;
+    if (const auto expire = member.find("expire"); expire != member.end()) {
+        expire_ns = parse_rfc3339(expire->is_string() ? expire->get<std::string>() : "");
+        if (expire_ns <= 0) {
+            return invalid(R"("expire" must be a time such as "2030-01-02T15:04:05Z".)");
+        }
+        member.erase(expire);
+    }
+    Put put;
+    if (std::optional<Problem> problem = parse_put_members(member, put)) {
         return std::move(*problem);
     }
-    const Put& put = fields.put;
     return plan::Value{.bytes = fsm::Bytes(put.value),
-                       .expire_ns = fields.expire_ns,
+                       .expire_ns = expire_ns.value_or(0),
                        .lease = fsm::Bytes::or_null(put.lease),
                        .type = put.marks.type};
 }

@@ -1,20 +1,18 @@
 #include "server/gateway/formats/transaction_json.h"
 
-#include <algorithm>
-#include <array>
-#include <utility>
+#include <iterator>
 
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 
 #include "fsm/transaction.h"
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
 #include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
+#include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/value_json.h"
-#include "server/gateway/formats/write_members.h"
-#include "server/service/counter_calls.h"
 
 namespace cairn::server {
 namespace {
@@ -22,102 +20,106 @@ namespace {
 using Message = v1::TransactionOperation;
 using MaybeProblem = std::optional<Problem>;
 
-void encode_put(WriteFields& fields, Message& message) {
-    move_put(fields.put, *message.mutable_put());
-    if (!fields.source.empty()) {
-        message.mutable_put()->set_moved_from(fields.source);
+// Takes {`index_name`?}, the rest of an operation. An empty `index_name` means none.
+template <typename Part>
+MaybeProblem take_named(const nlohmann::json& json, std::string_view index_name, Part set_index) {
+    for (const auto& [name, member] : json.items()) {
+        if (name.empty() || name != index_name) {
+            return invalid("has an unknown member " + shown(name), Reason::unknown_member);
+        }
+        if (!member.is_number_unsigned()) {
+            return invalid(shown(name) + " must be a whole number");
+        }
+        set_index(member.template get<fsm::Index>());
     }
+    return std::nullopt;
 }
 
-void encode_delete(WriteFields& fields, Message& message) {
-    fsm::set_any_name(fields.put.name, *message.mutable_delete_());
-    message.mutable_delete_()->set_prev_index(fields.put.prev_index.value_or(0));
-}
-
-void encode_move(WriteFields& fields, Message& message) {
-    Message::Move& move = *message.mutable_move();
-    const std::string& to = fields.put.name;
-    *(fsm::is_valid_utf8(fields.source) ? move.mutable_from() : move.mutable_from_bytes()) =
-        fields.source;
-    *(fsm::is_valid_utf8(to) ? move.mutable_to() : move.mutable_to_bytes()) = to;
-    if (fields.put.prev_index) {
-        move.set_prev_index(*fields.put.prev_index);
+MaybeProblem take_put(nlohmann::json& content, const std::string& name, Message::Put& message) {
+    std::optional<std::string> source;
+    if (content.contains("moved_from") || content.contains("moved_from_base64")) {
+        source = take_bytes_member(content, "moved_from");
+        if (source.value_or("").empty()) {
+            return invalid("put: \"moved_from\" must be the name of a value.");
+        }
+        message.set_moved_from(*source);
     }
-}
-
-void encode_addition(WriteFields& fields, Message& message) {
-    Put& put = fields.put;
-    encode_add({std::move(put.name), fields.addition, put.ttl_ns, put.prev_index},
-               *message.mutable_add());
-}
-
-void encode_check(WriteFields& fields, Message& message) {
-    fsm::set_any_name(fields.put.name, *message.mutable_check());
-    message.mutable_check()->set_index(*fields.put.prev_index);
-}
-
-void encode_get(WriteFields& fields, Message& message) {
-    fsm::set_any_name(fields.put.name, *message.mutable_get());
-}
-
-struct OperationFormat {
-    std::string_view name;
-    const MemberTable* members = nullptr;
-    void (*encode)(WriteFields& fields, Message& message) = nullptr;
-};
-
-constexpr std::array<OperationFormat, 6> operation_formats = {{
-    {"put", &member_tables::put_operation, encode_put},
-    {"delete", &member_tables::delete_operation, encode_delete},
-    {"move", &member_tables::move_operation, encode_move},
-    {"add", &member_tables::add_operation, encode_addition},
-    {"check", &member_tables::check_operation, encode_check},
-    {"get", &member_tables::get_operation, encode_get},
-}};
-
-// Null if there is no such operation.
-const OperationFormat* find_operation_format(std::string_view name) {
-    const auto* const found = std::ranges::find(operation_formats, name, &OperationFormat::name);
-    return found == operation_formats.end() ? nullptr : found;
-}
-
-std::string operation_names_text() {
-    std::string text;
-    for (const OperationFormat& format : operation_formats) {
-        text += text.empty() ? "" : &format == &operation_formats.back() ? " or " : ", ";
-        text += format.name;
+    Put put;
+    if (MaybeProblem error = parse_put_members(content, put)) {
+        return invalid("put: " + error->detail, error->reason);
     }
-    return text;
+    put.name = name;
+    move_put(put, message);
+    return std::nullopt;
+}
+
+MaybeProblem take_move(nlohmann::json& content, Message::Move& message) {
+    const std::optional<std::string> from = take_bytes_member(content, "from");
+    const std::optional<std::string> to = take_bytes_member(content, "to");
+    if (!from || !to) {
+        return invalid(R"("move" must be an object with the names "from" and "to", or with )"
+                       R"("from_base64" and "to_base64" in standard base64)");
+    }
+    *(fsm::is_valid_utf8(*from) ? message.mutable_from() : message.mutable_from_bytes()) = *from;
+    *(fsm::is_valid_utf8(*to) ? message.mutable_to() : message.mutable_to_bytes()) = *to;
+    return take_named(content, "prev_index",
+                      [&](fsm::Index index) { message.set_prev_index(index); });
 }
 
 // One operation, such as {"check":{"name":"c","index":7}}.
 MaybeProblem take_operation(nlohmann::json& json, Message& message) {
-    auto* const members = json.get_ptr<nlohmann::json::object_t*>();
-    if (members != nullptr) {
-        std::erase_if(*members, [](const auto& member) {
-            return member.second.is_null() && find_operation_format(member.first) != nullptr;
+    const auto kinds = {"put", "delete", "move", "add", "check", "get"};
+    erase_nulls(json, kinds);
+    if (!json.is_object() || json.size() != 1) {
+        return invalid(fmt::format("must be an object with one member: {} or {}",
+                                   fmt::join(kinds.begin(), kinds.end() - 1, ", "),
+                                   *std::rbegin(kinds)));
+    }
+    const std::string kind = json.begin().key();
+    nlohmann::json& content = json.begin().value();
+    if (kind == "move") {
+        return take_move(content, *message.mutable_move());
+    }
+    const std::optional<std::string> name = take_bytes_member(content, "name");
+    if (!name) {
+        if (const auto error = find_base64_error(content, "name")) {
+            return invalid(shown(kind) + ": " + *error);
+        }
+        return invalid(
+            shown(kind) +
+            " must be an object with a \"name\", or with \"name_base64\" in standard base64");
+    }
+    if (kind == "put") {
+        return take_put(content, *name, *message.mutable_put());
+    }
+    if (kind == "add") {
+        Add add{*name};
+        if (MaybeProblem error = parse_add_members(content, "by", add)) {
+            return invalid("add: " + error->detail, error->reason);
+        }
+        encode_add(add, *message.mutable_add());
+        return std::nullopt;
+    }
+    if (kind == "delete") {
+        fsm::set_any_name(*name, *message.mutable_delete_());
+        return take_named(content, "prev_index", [&](fsm::Index index) {
+            message.mutable_delete_()->set_prev_index(index);
         });
     }
-    if (members == nullptr || members->size() != 1) {
-        return invalid("must be an object with one member: " + operation_names_text() + ".");
-    }
-    auto& [kind, content] = *members->begin();
-    const OperationFormat* const format = find_operation_format(kind);
-    if (format == nullptr) {
-        return invalid(
-            fmt::format("has an unknown type {}; use {}.", shown(kind), operation_names_text()));
-    }
-    WriteFields fields;
-    if (MaybeProblem problem = take_members(content, *format->members, "It", fields)) {
-        if (content.contains("comment")) {
-            problem =
-                invalid(R"("comment" belongs beside "operations", for the whole transaction.)",
-                        Reason::unknown_member);
+    if (kind == "check") {
+        fsm::set_any_name(*name, *message.mutable_check());
+        if (!content.contains("index")) {
+            return invalid("check has no \"index\"; 0 means that the value must not exist");
         }
-        return invalid(kind + ": " + problem->detail, problem->reason);
+        return take_named(content, "index",
+                          [&](fsm::Index index) { message.mutable_check()->set_index(index); });
     }
-    format->encode(fields, message);
-    return std::nullopt;
+    if (kind == "get") {
+        fsm::set_any_name(*name, *message.mutable_get());
+        return take_named(content, "", [](fsm::Index) {});
+    }
+    return invalid(
+        fmt::format("has an unknown type {}; supported: {}", shown(kind), fmt::join(kinds, ", ")));
 }
 
 fsm::Value value_of(const atomix::multiraft::atomic::value::v1::Value& message,
@@ -167,20 +169,40 @@ MaybeProblem parse_transaction_json(std::string_view body, Transact& call) {
     if (!fault.empty()) {
         return invalid("The body " + fault + ".");
     }
-    WriteFields fields;
-    if (auto problem = take_members(json, member_tables::transaction_body, "The body", fields)) {
+    if (MaybeProblem problem = take_comment(json, call.guard.comment)) {
         return problem;
     }
-    call.guard.comment = std::move(fields.put.guard.comment);
-    call.transaction.set_omits_prev_values(fields.omits_prev_values);
+    const Result<bool> omits_prev_values = take_omits_prev_values(json);
+    if (!omits_prev_values) {
+        return omits_prev_values.error();
+    }
+    call.transaction.set_omits_prev_values(*omits_prev_values);
+    if (!json.is_object() || json.size() != 1 || !json.contains("operations") ||
+        !json["operations"].is_array()) {
+        return invalid("The body must be {\"operations\":[…]}.");
+    }
     return take_operations(json["operations"], call.transaction);
+}
+
+Result<bool> take_omits_prev_values(nlohmann::json& object) {
+    const auto member = object.find("prev_values");
+    if (member == object.end()) {
+        return false;
+    }
+    if (!member->is_boolean() && !member->is_null()) {
+        return invalid("\"prev_values\" must be true or false.");
+    }
+    const bool omits = *member == false;
+    object.erase(member);
+    return omits;
 }
 
 MaybeProblem take_operations(nlohmann::json& operations, v1::Transaction& transaction) {
     int number = 0;
     for (nlohmann::json& operation : operations) {
         if (const MaybeProblem error = take_operation(operation, *transaction.add_operations())) {
-            return invalid("Operation " + std::to_string(number) + " " + error->detail,
+            return invalid("Operation " + std::to_string(number) + " " + error->detail +
+                               (error->detail.ends_with('.') ? "" : "."),
                            error->reason);
         }
         // One too many is enough for the error.

@@ -16,6 +16,8 @@ namespace cairn::server {
 
 // Parses {"operations":[…], "prev_values"?, "comment"?}. Returns what is wrong, or none.
 std::optional<Problem> parse_transaction_json(std::string_view body, Transact& call);
+// Takes "prev_values" out of an object with operations. Returns whether that is false.
+Result<bool> take_omits_prev_values(nlohmann::json& object);
 // The same for the array of operations, parsed with ValuePlace::operations. It moves their values.
 std::optional<Problem> take_operations(nlohmann::json& operations, v1::Transaction& transaction);
 

@@ -10,9 +10,9 @@
 #include "server/base/json_text.h"
 #include "server/base/percent.h"
 #include "server/base/rfc3339.h"
+#include "server/connections/http/json_body.h"
 #include "server/gateway/formats/atomic_value.h"
 #include "server/gateway/formats/value_json.h"
-#include "server/gateway/formats/write_json.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/value_calls.h"
 

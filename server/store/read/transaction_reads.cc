@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "fsm/command_cost.h"
 #include "fsm/transaction.h"
 
 namespace cairn::server {
@@ -24,7 +25,7 @@ void answer_with(fsm::Reading reading, AskedPointer<Write>& asked) {
 }  // namespace
 
 bool TransactionReads::is_long(const Write& query) const {
-    return lender_.is_long(query.facts.work);
+    return lender_.is_long(fsm::work_of_operations(query.command));
 }
 
 std::size_t TransactionReads::serve(const fsm::StateMachine& data, AskedPointer<Write> asked) {
@@ -33,9 +34,10 @@ std::size_t TransactionReads::serve(const fsm::StateMachine& data, AskedPointer<
         fsm::Reading reading = read_or_try(data, asked->query.command, asked->query.is_trial);
         // A refused one has no values, but was parsed and checked all the same.
         const std::size_t operations =
-            reading.values.empty() ? std::max<std::size_t>(asked->query.facts.work,
-                                                           fsm::small_transaction_operations_max)
-                                   : reading.values.size();
+            reading.values.empty()
+                ? std::max<std::size_t>(fsm::work_of_operations(asked->query.command),
+                                        fsm::small_transaction_operations_max)
+                : reading.values.size();
         answer_with(std::move(reading), asked);
         return operation_work * operations;
     }

@@ -1,7 +1,6 @@
 #include "server/store/write/admission.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "fsm/command.h"
 #include "fsm/transaction.h"
@@ -103,20 +102,21 @@ bool Admission::admit_extra(const Writer& writer, std::size_t bytes, Ticket& tic
     return true;
 }
 
-Admission::Cost Admission::cost_of(fsm::TokenId owner, const fsm::CommandFacts& facts) const {
-    const fsm::CommandCost cost = estimator_.cost_of(state_.data(), facts);
-    const std::size_t bytes = facts.bytes + cost.returned_bytes;
+Admission::Cost Admission::cost_of(fsm::TokenId owner, std::string_view command) const {
+    const fsm::CommandCost cost = estimator_.cost_of(state_.data(), command);
+    const std::size_t bytes = command.size() + cost.returned_bytes;
     // A flood leaves a quarter of the limit, so a transaction that counts as more would starve.
     const std::size_t operations_max =
         std::max<std::size_t>(limits_.work_max / 4, fsm::small_transaction_operations_max);
     return {.writer = {owner, limits_.is_large(bytes)},
             .bytes = bytes,
             .returned_bytes = cost.returned_bytes,
+            .overhead_bytes = cost.overhead_bytes,
             .work = std::min(cost.operations, operations_max) +
                     (limits_.is_large(bytes) ? 0 : bytes / WriteQueueLimits::work_unit_bytes)};
 }
 
-bool Admission::admits(const Cost& cost, const fsm::CommandFacts& facts) {
+bool Admission::admits(const Cost& cost, std::string_view command) {
     // Other writes enter the log while the state is lent, so that leases are renewed in time.
     if (cost.returned_bytes > 0 && state_.is_lent()) {
         return false;
@@ -124,7 +124,7 @@ bool Admission::admits(const Cost& cost, const fsm::CommandFacts& facts) {
     if (!work_.admits(cost.writer, cost.work)) {
         return false;
     }
-    if (log_.is_nearly_full() && !has_log_part(cost.writer, facts)) {
+    if (log_.is_nearly_full() && !has_log_part(cost.writer, command)) {
         count_blocked_write();
         return false;
     }
@@ -137,18 +137,17 @@ bool Admission::admits(const Cost& cost, const fsm::CommandFacts& facts) {
     return !does_large_wait_;
 }
 
-Admission::Ticket Admission::take(const Cost& cost, Write& write, raft::Index index) {
-    const fsm::CommandFacts facts = std::move(write.facts);
+Admission::Ticket Admission::take(const Cost& cost, std::string& command, raft::Index index) {
     if (log_.is_nearly_full()) {
-        const std::size_t bytes = facts.bytes + entry_memory_bytes;
-        taken_bytes_[{cost.writer, facts.needs_room}] += bytes;
+        const std::size_t bytes = command.size() + entry_memory_bytes;
+        taken_bytes_[{cost.writer, fsm::needs_room(command)}] += bytes;
         heaviest_bytes_ = std::max(heaviest_bytes_, paced_bytes_[cost.writer.owner] += bytes);
         log_.free_bytes -= std::min(log_.free_bytes, bytes);
     }
-    estimator_.note(facts, index, state_.summary().applied_index());
-    if (const std::uint64_t growth_bytes = facts.bytes + facts.overhead_bytes;
+    estimator_.note(command, index, state_.summary().applied_index());
+    if (const std::uint64_t growth_bytes = command.size() + cost.overhead_bytes;
         growth_bytes > free_data_bytes_) {
-        fsm::append_cluster_full(write.command);
+        fsm::append_cluster_full(command);
     } else {
         free_data_bytes_ -= growth_bytes;
     }
@@ -237,12 +236,12 @@ Admission::Capacity Admission::capacity_of_quorum(std::int64_t now_ns) {
     return found == reports_.end() ? Capacity() : found->second.capacity;
 }
 
-bool Admission::has_log_part(const Writer& writer, const fsm::CommandFacts& facts) const {
-    const bool stores = facts.needs_room;
+bool Admission::has_log_part(const Writer& writer, std::string_view command) const {
+    const bool stores = fsm::needs_room(command);
     if (!stores && log_.is_of_disk) {
         return true;  // see DiskPlan::log_used_bytes_max
     }
-    const std::size_t bytes = facts.bytes + entry_memory_bytes;
+    const std::size_t bytes = command.size() + entry_memory_bytes;
     const std::size_t reserved_bytes = stores ? log_.bytes_max / delete_reserve_divisor : 0;
     if (bytes + reserved_bytes > log_.free_bytes) {
         return false;

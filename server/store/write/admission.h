@@ -19,6 +19,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <string>
+#include <string_view>
 #include <utility>
 
 #include "cairn/server/v1/peer.pb.h"
@@ -26,7 +28,6 @@
 #include "raft/core/core.h"
 #include "raft/core/transport.h"
 #include "server/store/node_state.h"
-#include "server/store/queries.h"
 #include "server/store/store_state.h"
 #include "server/store/write/data_reserve.h"
 #include "server/store/write/shared_limit.h"
@@ -54,7 +55,8 @@ class Admission {
         Writer writer;          // large also if only the result is
         std::size_t bytes = 0;  // of command and result
         std::size_t returned_bytes = 0;
-        std::size_t work = 0;  // see WriteQueueLimits::work_max
+        std::size_t overhead_bytes = 0;  // see fsm::CommandCost
+        std::size_t work = 0;            // see WriteQueueLimits::work_max
     };
     // One write's share of the queue's limits or, once it is proposed, of the log's limits.
     struct Ticket {
@@ -90,14 +92,13 @@ class Admission {
                  work_.is_unused() && large_bytes_.is_unused());
     }
 
-    Cost cost_of(fsm::TokenId owner, const fsm::CommandFacts& facts) const;
+    Cost cost_of(fsm::TokenId owner, std::string_view command) const;
     // Whether the leader may propose this command now. Once a large write has to wait, all later
     // ones of the turn do, or smaller ones could pass it forever.
-    bool admits(const Cost& cost, const fsm::CommandFacts& facts);
-    // The command becomes the entry at `index`, and holds the ticket until that is applied. This
-    // moves the facts out of `write`. If the stores together have no capacity for it, it gets the
-    // mark of fsm::append_cluster_full().
-    [[nodiscard]] Ticket take(const Cost& cost, Write& write, raft::Index index);
+    bool admits(const Cost& cost, std::string_view command);
+    // The command becomes the entry at `index`, and holds the ticket until that is applied. If the
+    // stores together have no capacity for it, fsm::append_cluster_full() marks it.
+    [[nodiscard]] Ticket take(const Cost& cost, std::string& command, raft::Index index);
 
     // How much this store's data may still grow if the cluster is full.
     std::uint64_t reserve_bytes() const { return reserve_.free_bytes(); }
@@ -135,7 +136,7 @@ class Admission {
     void measure_logs(std::int64_t now_ns);
     void report_to_leader(const Capacity& own, std::int64_t now_ns);
     Capacity capacity_of_quorum(std::int64_t now_ns);
-    bool has_log_part(const Writer& writer, const fsm::CommandFacts& facts) const;
+    bool has_log_part(const Writer& writer, std::string_view command) const;
 
     const raft::Core& core_;
     raft::Transport& transport_;

@@ -53,8 +53,11 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
 
 // A transaction of etcd stays behind the puts, even if it has none itself. The Lock service sends
 // one to be sure that an earlier put has ended; see Contender::resolve_doubt().
-bool waits_with_puts(const fsm::CommandFacts& facts) {
-    return facts.needs_room || facts.is_etcd_txn;
+bool waits_with_puts(std::string_view command) {
+    v1::Command parsed;
+    return fsm::needs_room(command) ||
+           !parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) ||
+           parsed.etcd().has_txn();
 }
 
 }  // namespace
@@ -107,7 +110,6 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
     write.origin_id = request.id();
     write.of_peer = std::make_unique<Write>();
     write.of_peer->command = std::move(*request.mutable_command());
-    write.of_peer->facts = fsm::facts_of(write.of_peer->command);
     write.held_since_ns = now_ns;
     write.deadline_ns = now_ns + request.timeout_ms() * ns_per_ms;
     if (on_peers_write) {
@@ -118,21 +120,20 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
 }
 
 void WriteQueue::admit(Pending write) {
-    const fsm::CommandFacts& facts = write.facts();
-    // The facts of many short reads are larger than their command.
-    const std::size_t bytes = std::max(facts.bytes, facts.memory_bytes());
-    write.writer = {owner_of(facts), limits_.is_large(facts.bytes)};
+    const std::size_t bytes = write.bytes().size();
+    write.writer = {owner_of(write.bytes()), limits_.is_large(bytes)};
     if (!admission_.admit_queued(write.writer, bytes, write.ticket) &&
-        (waits_with_puts(facts) || !admission_.admit_extra(write.writer, bytes, write.ticket))) {
+        (waits_with_puts(write.bytes()) ||
+         !admission_.admit_extra(write.writer, bytes, write.ticket))) {
         finish(write, Failure::overloaded);
         return;
     }
     queued_.push_back(std::move(write));
 }
 
-fsm::TokenId WriteQueue::owner_of(const fsm::CommandFacts& facts) {
+fsm::TokenId WriteQueue::owner_of(std::string_view command) {
     const fsm::TokenId sender =
-        state_.summary().tokens()->requires_credentials() ? facts.sender : 0;
+        state_.summary().tokens()->requires_credentials() ? fsm::sender_of(command) : 0;
     if (sender != 0 && sender != last_owner_.first) {
         last_owner_ = {sender, state_.summary().tokens()->account_of(sender)};
     }
@@ -207,10 +208,10 @@ void WriteQueue::choose_proposals(bool disk_full) {
     std::erase_if(starting_, [&](Pending& write) {
         // While nobody waits, there is no turn to wait for.
         if (waiting_.empty() && !disk_full &&
-            takes_turn(write, admission_.cost_of(write.writer.owner, write.facts()))) {
+            takes_turn(write, admission_.cost_of(write.writer.owner, write.bytes()))) {
             return false;
         }
-        const Line line{write.writer, write.origin, is_paced && !waits_with_puts(write.facts())};
+        const Line line{write.writer, write.origin, is_paced && !waits_with_puts(write.bytes())};
         waiting_.push(line, std::move(write));
         return true;
     });
@@ -218,11 +219,11 @@ void WriteQueue::choose_proposals(bool disk_full) {
         if (disk_full) {  // also a delete, which frees nothing until a snapshot fits
             admission_.count_blocked_write();
         }
-        if (disk_full && write.facts().needs_room) {
+        if (disk_full && fsm::needs_room(write.bytes())) {
             finish(write, Failure::disk_full);
             return true;
         }
-        const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.facts());
+        const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.bytes());
         if (cost.writer.is_large && !line.writer.is_large) {
             waiting_.push({cost.writer, line.origin, line.passes_puts}, std::move(write));
             return true;
@@ -239,7 +240,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
 void WriteQueue::split_lines() {
     std::vector<Pending> passing;
     waiting_.erase_if([&passing](Pending& write) {
-        if (waits_with_puts(write.facts())) {
+        if (waits_with_puts(write.bytes())) {
             return false;
         }
         passing.push_back(std::move(write));
@@ -253,11 +254,11 @@ void WriteQueue::split_lines() {
 
 bool WriteQueue::takes_turn(Pending& write, const Admission::Cost& cost) {
     if (!replies_.has_room(write.origin, write.writer.owner, cost.returned_bytes) ||
-        !admission_.admits(cost, write.facts())) {
+        !admission_.admits(cost, write.bytes())) {
         return false;
     }
     const raft::Index index = node_.core().log().last_index() + 1 + payloads_.size();
-    write.ticket = admission_.take(cost, write.query(), index);
+    write.ticket = admission_.take(cost, write.bytes(), index);
     // From here on the command isn't needed again: it is proposed or refused.
     payloads_.push_back(payload_of(write));
     return true;
@@ -290,11 +291,10 @@ void WriteQueue::propose_chosen() {
 // query.
 raft::Payload WriteQueue::payload_of(Pending& write) {
     constexpr std::size_t copied_bytes_max = 4096;
-    std::string& command = write.query().command;
-    if (command.size() <= copied_bytes_max) {
-        return raft::Payload::copy_of(command);
+    if (write.bytes().size() <= copied_bytes_max) {
+        return raft::Payload::copy_of(write.bytes());
     }
-    return raft::Payload::taken_from(std::move(command));
+    return raft::Payload::taken_from(std::move(write.bytes()));
 }
 
 void WriteQueue::forward_queued() {
@@ -343,7 +343,7 @@ std::span<WriteQueue::Pending> WriteQueue::first_batch_of(std::span<Pending> wri
 
 // Moves the writes to forwarded_ if the connection takes them.
 bool WriteQueue::send_forwards(std::span<Pending> writes, raft::NodeId leader) {
-    if (!transport_.has_room(leader, writes.front().facts().bytes)) {
+    if (!transport_.has_room(leader, writes.front().bytes().size())) {
         return false;
     }
     note_.Clear();
@@ -351,7 +351,7 @@ bool WriteQueue::send_forwards(std::span<Pending> writes, raft::NodeId leader) {
     for (const Pending& write : writes) {
         v1::ForwardRequest& request = *note_.add_forward_requests();
         request.set_id(++id);
-        request.set_command(write.query().command);
+        request.set_command(write.bytes());
         request.set_request_id(write.asked->query.request_id);
         request.set_trace_id(write.asked->query.trace_id);
         const std::int64_t left_ms = (write.deadline_ns - now_ns_) / ns_per_ms;

@@ -42,7 +42,6 @@ class WriteQueue {
                Admission& admission, const WriteQueueLimits& limits,
                std::uint64_t first_forward_id);
 
-    // The write has its facts.
     void submit(AskedPointer<Write> asked, std::int64_t now_ns);
     // Proposes a command of the replica itself now, ahead of the queued writes. It has no answer.
     // False if the core doesn't take it.
@@ -57,7 +56,7 @@ class WriteQueue {
     Gathering& gathering() { return gathering_; }
 
     // Proposes or forwards what is queued. With `disk_full` a leader proposes only commands that
-    // need no room (fsm::CommandFacts::needs_room).
+    // need no room (fsm::needs_room).
     void start_turn(std::int64_t now_ns, bool disk_full = false);
     // At the end of each turn.
     void send_held_replies() { replies_.send(now_ns_); }
@@ -132,8 +131,7 @@ class WriteQueue {
         std::int64_t outlived_since_ns = 0;  // when another leader was seen; 0: not yet
 
         bool is_answered() const { return !asked && origin == 0; }
-        Write& query() const { return asked ? asked->query : *of_peer; }
-        const fsm::CommandFacts& facts() const { return query().facts; }
+        std::string& bytes() const { return (asked ? asked->query : *of_peer).command; }
     };
 
     // Writes that wait for the same thing. Those of a peer may wait for room for their replies.
@@ -147,7 +145,7 @@ class WriteQueue {
     };
 
     void admit(Pending write);
-    fsm::TokenId owner_of(const fsm::CommandFacts& facts);
+    fsm::TokenId owner_of(std::string_view command);
     Gathering::Round last_round() const;
     void choose_proposals(bool disk_full);
     void split_lines();

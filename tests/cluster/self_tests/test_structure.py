@@ -31,13 +31,9 @@ def test_typescript_imports_no_higher_layer():
 
 def test_the_client_includes_no_higher_layer():
     wrong_include = runpy.run_path(str(Path(harness.ROOT, "tests/check_structure")))["wrong_include"]
-    assert wrong_include("server/cli/import/a.cc", '"server/cli/values/b.h"') is None
-    assert "higher layer" in wrong_include("server/cli/values/a.cc", '"server/cli/import/b.h"')
-    assert "in no layer" in wrong_include("server/cli/new/a.cc", "<string>")
-    assert "doesn't know" in wrong_include("server/cli/values/a.cc", '"server/store/queries.h"')
-    assert "doesn't know" in wrong_include("server/store/a.cc", '"server/cli/api/call.h"')
-    assert "doesn't know" in wrong_include("server/documents/a.cc", '"server/cli/terminal/output.h"')
-    assert "no network" in wrong_include("server/documents/a.cc", "<boost/asio/io_context.hpp>")
+    assert wrong_include("server/client/import/a.cc", '"server/client/values/b.h"') is None
+    assert "higher layer" in wrong_include("server/client/values/a.cc", '"server/client/import/b.h"')
+    assert "in no layer" in wrong_include("server/client/new/a.cc", "<string>")
 
 
 def test_typescript_has_no_import_cycle():

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "raft/base/descriptor.h"
-#include "server/cli/terminal/output.h"
+#include "server/client/terminal/output.h"
 #include "server/program/command_line.h"
 #include "tests/scripts/runner/script_error.h"
 

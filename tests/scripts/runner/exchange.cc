@@ -7,8 +7,8 @@
 #include <strings.h>
 #include <sys/socket.h>
 
-#include "server/cli/api/json.h"
-#include "server/cli/terminal/output.h"
+#include "server/client/api/json.h"
+#include "server/client/terminal/output.h"
 #include "tests/scripts/runner/notation.h"
 #include "tests/scripts/runner/script_error.h"
 

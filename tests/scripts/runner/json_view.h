@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/cli/api/json.h"
+#include "server/client/api/json.h"
 #include "tests/scripts/runner/notation.h"
 
 namespace cairn::scripts {

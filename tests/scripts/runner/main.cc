@@ -14,7 +14,7 @@
 #include <spdlog/sinks/ostream_sink.h>
 #include <spdlog/spdlog.h>
 
-#include "server/cli/terminal/output.h"
+#include "server/client/terminal/output.h"
 #include "tests/scripts/runner/interpreter.h"
 #include "tests/scripts/runner/script_error.h"
 

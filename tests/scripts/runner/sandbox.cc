@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "server/cli/terminal/output.h"
+#include "server/client/terminal/output.h"
 #include "tests/scripts/runner/script_error.h"
 
 namespace cairn::scripts {

@@ -502,12 +502,11 @@ TEST_CASE("etcd: only puts and grants need room on the disk") {
           etcd_command(
               comparing(longest, "", txn_of({delete_op(longest)}, {range_op(longest)})))}) {
         CHECK(is_etcd_command(command));
-        CHECK_FALSE(facts_of(command).needs_room);
+        CHECK_FALSE(needs_room(command));
     }
-    CHECK(facts_of(grant_command(1)).needs_room);
-    CHECK(facts_of(etcd_command(txn_of({delete_op("a")}, {nested_op(txn_of({put_op("a")}))})))
-              .needs_room);
-    CHECK(facts_of(etcd_command(txn_of({delete_op(std::string(20'000, 'n'))}))).needs_room);
+    CHECK(needs_room(grant_command(1)));
+    CHECK(needs_room(etcd_command(txn_of({delete_op("a")}, {nested_op(txn_of({put_op("a")}))}))));
+    CHECK(needs_room(etcd_command(txn_of({delete_op(std::string(20'000, 'n'))}))));
 }
 
 TEST_CASE("etcd: the estimated cost of a command covers what it returns") {
@@ -515,7 +514,7 @@ TEST_CASE("etcd: the estimated cost of a command covers what it returns") {
     teams.fill(20, std::string(1'000, 'x'));
     CostEstimator estimator;
     const auto cost = [&](const TxnRequest& txn) {
-        return estimator.cost_of(&teams.machine, facts_of(etcd_command(txn)));
+        return estimator.cost_of(&teams.machine, etcd_command(txn));
     };
     const RequestOp put = put_op("k/00000");
     CHECK(cost(txn_of({put})).operations == 1);
@@ -529,9 +528,9 @@ TEST_CASE("etcd: the estimated cost of a command covers what it returns") {
     const RequestOp large = put_op("new", std::string(50'000, 'x'));
     CHECK(cost(txn_of({large, range_op("new")})).returned_bytes >= 50'000);
     CHECK(cost(txn_of({range_op("new")})).returned_bytes == 0);
-    estimator.note(facts_of(etcd_command(txn_of({large}))), teams.machine.applied_index() + 1, 0);
+    estimator.note(etcd_command(txn_of({large})), teams.machine.applied_index() + 1, 0);
     CHECK(cost(txn_of({range_op("new")})).returned_bytes >= 50'000);
-    CHECK(estimator.cost_of(&teams.machine, facts_of(grant_command(1))).operations == 1);
+    CHECK(estimator.cost_of(&teams.machine, grant_command(1)).operations == 1);
 }
 
 TEST_CASE("etcd: a snapshot has the newest 100,000 events of a longer history") {

@@ -43,17 +43,14 @@ TEST_CASE("large transactions: omitted previous values count toward no limit") {
     REQUIRE(teams.run(heavy, puts(count, 1000)) == Status::ok);
     Operations again = puts(count, 1, teams.machine.applied_index());
     const auto returned_bytes = [&] {
-        return CostEstimator()
-            .cost_of(&teams.machine, facts_of(command_of(again, heavy)))
-            .returned_bytes;
+        return CostEstimator().cost_of(&teams.machine, command_of(again, heavy)).returned_bytes;
     };
     CHECK(returned_bytes() == count * 1000);
     CHECK(teams.run(heavy, again) == Status::invalid);
 
     again.transaction.set_omits_prev_values(true);
     CHECK(returned_bytes() == 0);
-    CHECK(CostEstimator().cost_of(&teams.machine, facts_of(command_of(again, heavy))).operations ==
-          count);
+    CHECK(CostEstimator().cost_of(&teams.machine, command_of(again, heavy)).operations == count);
     const Output output = teams.apply(command_of(again, heavy));
     CHECK((output.status == Status::ok && output.value_bytes() < count * 16));
     CHECK(teams.run(heavy, again) == Status::conflict);
@@ -79,14 +76,14 @@ TEST_CASE("large transactions: they count as long work, with a comment and if th
         std::string command = command_of(operations, heavy);
         append_comment("why", command);
         CHECK(work_of_entry(teams.machine, 0, command, SIZE_MAX) >= transaction_operations_max);
-        CHECK(facts_of(command).work >= transaction_operations_max);
+        CHECK(work_of_operations(command) >= transaction_operations_max);
         const bool can_grow = operations.transaction.operations(0).has_put();
-        CHECK(facts_of(command).overhead_bytes ==
+        CHECK(CostEstimator().cost_of(&teams.machine, command).overhead_bytes ==
               (can_grow ? transaction_operations_max * (value_overhead_bytes + 3) : 0));
-        CHECK((only_changes_data(command) && facts_of(command).sender == heavy));
+        CHECK((only_changes_data(command) && sender_of(command) == heavy));
     }
     const std::string small = command_of(puts(small_transaction_operations_max, 1), heavy);
-    CHECK(work_of_entry(teams.machine, 0, small, SIZE_MAX) + facts_of(small).work == 0);
+    CHECK(work_of_entry(teams.machine, 0, small, SIZE_MAX) + work_of_operations(small) == 0);
 }
 
 TEST_CASE("cost: each kind of operation counts the values that can end with its name") {

@@ -15,7 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "server/cli/values/follow.h"
+#include "server/client/values/follow.h"
 
 namespace {
 

@@ -9,12 +9,12 @@
 #include <nlohmann/json.hpp>
 
 #include "server/base/shell_word.h"
-#include "server/cli/api/endpoints.h"
-#include "server/cli/commands/command.h"
-#include "server/cli/terminal/cluster_text.h"
-#include "server/cli/terminal/text.h"
-#include "server/cli/terminal/value_text.h"
-#include "server/cli/values/follow.h"
+#include "server/client/api/endpoints.h"
+#include "server/client/commands/command.h"
+#include "server/client/terminal/cluster_text.h"
+#include "server/client/terminal/text.h"
+#include "server/client/terminal/value_text.h"
+#include "server/client/values/follow.h"
 #include "server/program/command_line.h"
 
 namespace {

@@ -6,9 +6,8 @@
 
 #include <doctest/doctest.h>
 
-#include "server/cli/terminal/failure.h"
-#include "server/cli/values/listing.h"
-#include "server/documents/editors/defaults.h"
+#include "server/client/export/defaults.h"
+#include "server/client/terminal/failure.h"
 
 namespace cairn::client::exporting {
 namespace {

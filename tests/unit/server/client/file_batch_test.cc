@@ -1,4 +1,4 @@
-#include "server/cli/files/file_batch.h"
+#include "server/client/files/file_batch.h"
 
 #include <csignal>
 #include <filesystem>
@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "server/cli/files/folder_writer.h"
+#include "server/client/files/folder_writer.h"
 
 namespace cairn::client {
 namespace {

@@ -1,5 +1,5 @@
 // Requests over TLS: which servers are trusted, and what people read about the others.
-#include "server/cli/api/http_client.h"
+#include "server/client/api/http_client.h"
 
 #include <array>
 #include <cstdio>

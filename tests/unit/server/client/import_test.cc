@@ -8,11 +8,10 @@
 #include <doctest/doctest.h>
 #include <unistd.h>
 
-#include "server/cli/import/input.h"
-#include "server/cli/import/plan.h"
-#include "server/cli/terminal/output.h"
-#include "server/documents/readers/decoding.h"
-#include "server/documents/readers/detection.h"
+#include "server/client/import/decoding.h"
+#include "server/client/import/detection.h"
+#include "server/client/import/plan.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/cli/api/json.h"
+#include "server/client/api/json.h"
 
 #include <array>
 #include <random>

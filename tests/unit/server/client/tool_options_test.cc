@@ -8,9 +8,9 @@
 
 #include <doctest/doctest.h>
 
+#include "server/client/commands/offline_command.h"
 #include "server/program/command_line.h"
 #include "server/tools/certs.h"
-#include "server/tools/commands/offline_command.h"
 #include "server/tools/convert_command.h"
 #include "server/tools/dump.h"
 #include "server/tools/recover.h"

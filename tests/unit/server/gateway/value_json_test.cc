@@ -15,7 +15,6 @@
 #include "server/base/version.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/cluster_json.h"
-#include "server/gateway/formats/write_json.h"
 
 namespace {
 

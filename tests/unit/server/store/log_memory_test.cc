@@ -110,18 +110,16 @@ TEST_CASE("log memory: a slow snapshot in the quorum slows the heavy writer, not
 TEST_CASE("log memory: the last fifth is for the users who didn't fill the rest") {
     Loaded group;
     Admission admission = admission_of(*group.leader());
-    const std::string command = set_command("a", std::string(value_bytes, 'x'));
-    const fsm::CommandFacts facts = fsm::facts_of(command);
+    std::string command = set_command("a", std::string(value_bytes, 'x'));
     std::size_t used_bytes = 0;
     std::int64_t now_ns = 0;
     const auto writes_in_next_period = [&](fsm::TokenId owner) {
         admission.start_turn(now_ns += Admission::period_ns, {.used = {.log_bytes = used_bytes}},
                              {});
-        const Admission::Cost cost = admission.cost_of(owner, facts);
+        const Admission::Cost cost = admission.cost_of(owner, command);
         int count = 0;
-        for (; admission.admits(cost, facts); ++count) {
-            Write write{.command = command, .facts = facts};
-            const Admission::Ticket ticket = admission.take(cost, write, 1);
+        for (; admission.admits(cost, command); ++count) {
+            const Admission::Ticket ticket = admission.take(cost, command, 1);
             used_bytes += command.size() + entry_memory_bytes;
         }
         return count;

@@ -184,8 +184,7 @@ TEST_CASE("write costs: what a command returns is estimated from the state and t
     Rig rig;
     fsm::CostEstimator estimator;
     const auto returned = [&](const std::string& command) {
-        return estimator.cost_of(rig.state.data(), fsm::facts_of(by(heavy, command)))
-            .returned_bytes;
+        return estimator.cost_of(rig.state.data(), by(heavy, command)).returned_bytes;
     };
     std::string remove;
     fsm::encode_delete("big", 0, remove);
@@ -194,11 +193,9 @@ TEST_CASE("write costs: what a command returns is estimated from the state and t
     CHECK(returned(remove) == megabyte);
     CHECK(returned(reads_of("big", 4)) == 4 * megabyte);
     CHECK(returned(reads_of("put", 100, 30'000)) >= 3 * megabyte);
-    CHECK(estimator.cost_of(rig.state.data(), fsm::facts_of(reads_of("big", 127))).operations ==
-          128);
+    CHECK(estimator.cost_of(rig.state.data(), reads_of("big", 127)).operations == 128);
 
-    estimator.note(fsm::facts_of(set_of("lock", megabyte)), rig.state.summary().applied_index() + 1,
-                   0);
+    estimator.note(set_of("lock", megabyte), rig.state.summary().applied_index() + 1, 0);
     CHECK(returned(update_of("lock")) >= megabyte);
     rig.commit(by(heavy, reads_of("big", 2, 1, "key")));
     CHECK(returned(update_of("lock")) == 10);
@@ -206,12 +203,10 @@ TEST_CASE("write costs: what a command returns is estimated from the state and t
     CHECK(returned(reads_of("big", 2, 1, "key")) >= 2 * megabyte);
 
     const std::string whole = by(light, reads_of("lock", 2));
-    CHECK(fsm::facts_of(whole).sender == light);
+    CHECK(fsm::sender_of(whole) == light);
     for (std::size_t size = 0; size < whole.size(); ++size) {
-        CHECK(fsm::facts_of(whole.substr(0, size)).sender == 0);
-        CHECK(
-            estimator.cost_of(rig.state.data(), fsm::facts_of(whole.substr(0, size))).operations <=
-            3);
+        CHECK(fsm::sender_of(whole.substr(0, size)) == 0);
+        CHECK(estimator.cost_of(rig.state.data(), whole.substr(0, size)).operations <= 3);
     }
 }
 
@@ -293,7 +288,7 @@ TEST_CASE("write fairness: tokens take turns on the way to the leader") {
     rig.turn();
     rig.node.transport.takes_notes = true;
     rig.turn();
-    CHECK(fsm::facts_of(rig.node.transport.notes.at(1).note.forward_requests(0).command()).sender ==
+    CHECK(fsm::sender_of(rig.node.transport.notes.at(1).note.forward_requests(0).command()) ==
           light);
     CHECK(rig.queue.queued() == 0);
 }

@@ -40,7 +40,6 @@ struct WriteRig {
     }
     void submit(std::string command, int timeout_ms = 5000) {
         const auto write = make_write(std::move(command), timeout_ms);
-        write->query.facts = fsm::facts_of(write->query.command);
         write->accept(port, now);
         queue.submit(write, now);
     }
